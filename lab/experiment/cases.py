@@ -50,6 +50,8 @@ class Case(TemplateCase, frozen=True):
     """The namespace that the pod's manifest or table names, if any."""
     security_namespace: str = ""
     """That namespace, if the experiment has it with a Pod Security level to enforce."""
+    part_of: str = ""
+    """The case that also has these ``objects``, if this one exists only for a step that deletes them by their kind."""
     origin: str = ""
     """The kind, name and location of its manifest."""
     location: tuple[str, int] | None = None

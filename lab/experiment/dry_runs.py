@@ -5,8 +5,6 @@ from __future__ import annotations
 from collections.abc import Mapping
 from functools import lru_cache
 
-import yaml
-
 from lab.core.model import JSON, UsageError
 from lab.core.texts import read_text
 from lab.experiment.model import Experiment
@@ -41,8 +39,7 @@ def read_items(experiment: Experiment, *, required: bool = False) -> Mapping[str
 
 def list_objects(experiment: Experiment) -> list[JSON]:
     """Return the objects that the stage applies before it submits the pods."""
-    documents = [yaml.safe_load_all(text) for text in experiment.render_stage(STAGE_NAME).values()]
-    return [obj for objects in documents for obj in objects if isinstance(obj, dict)]
+    return [obj for name in experiment.select_objects(STAGE_NAME) for obj in experiment.load_documents(name)]
 
 
 @lru_cache(maxsize=8)

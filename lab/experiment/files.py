@@ -12,6 +12,8 @@ from lab.core.model import JSON, UsageError
 from lab.core.texts import read_text
 from lab.experiment.cases import HELPERS, Case
 from lab.experiment.mistakes import find_quantity_error, list_fatal_errors, list_pod_mistakes
+from lab.experiment.namespaces import get_written_namespace
+from lab.experiment.schema import NAMESPACE
 from lab.manifest.controllers import list_new_volumes
 from lab.manifest.pods import build_pod, select_metadata
 from lab.manifest.podspecs import search
@@ -55,7 +57,7 @@ class Manifests:
 def read_folder(folder: Path, build: Callable[[Workload], JSON] = build_pod) -> Manifests:
     """Read all manifests in a directory tree; ``build`` gives a workload's pod. Raise UsageError with all errors."""
     manifests = Manifests()
-    files: dict[tuple[str, str], str] = {}
+    files: dict[tuple[str, str, str], str] = {}
     errors = []
     objects: list[tuple[str, str, JSON]] = []
     for item in _read_items(folder, manifests.warnings.append):
@@ -65,10 +67,12 @@ def read_folder(folder: Path, build: Callable[[Workload], JSON] = build_pod) -> 
             kind, name = _identify(item.file, item.value)
             has_pod = _has_pod(kind, item.value)
             category = "pod" if has_pod else kind
-            if (category, name) in files:
-                first = files[category, name]
+            # Claims call a pod by its name alone.
+            namespace = "" if has_pod else get_written_namespace(item.value) or NAMESPACE
+            if (category, namespace, name) in files:
+                first = files[category, namespace, name]
                 raise UsageError(f"{item.file}: duplicate {category} {name}, first defined in {first}: rename one")
-            files[category, name] = item.file
+            files[category, namespace, name] = item.file
             if has_pod:
                 _add_pod(manifests, item, kind, name, build)
             else:
@@ -90,7 +94,7 @@ def _add_pod(manifests: Manifests, item: Item, kind: str, name: str, build: Call
         name=name,
         spec=spec,
         metadata=metadata,
-        written_namespace=str(item.value["metadata"].get("namespace") or ""),
+        written_namespace=get_written_namespace(item.value),
         origin=f"{kind} {name} ({item.file}:{line})",
         location=(item.file, line),
         new_volumes=list_new_volumes(item.value),

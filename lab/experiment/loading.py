@@ -11,7 +11,7 @@ from msgspec import structs
 
 from lab.core.bundled import BUNDLED
 from lab.core.model import JSON, UsageError, sha256_json
-from lab.experiment import legacy
+from lab.experiment import lab_references, legacy, step_names
 from lab.experiment.cases import HELPERS, Case, decode_case
 from lab.experiment.decode import decode
 from lab.experiment.files import (
@@ -25,8 +25,8 @@ from lab.experiment.files import (
 from lab.experiment.location import find_folder
 from lab.experiment.mistakes import list_invalid_quantities
 from lab.experiment.model import Experiment
+from lab.experiment.namespaces import find_secured_namespaces
 from lab.experiment.program import Program
-from lab.experiment.reach import find_secured_namespaces
 from lab.experiment.schema import (
     CasesFile,
     StageSettings,
@@ -52,11 +52,15 @@ def read_experiment(folder: Path) -> Experiment:
     cases = _build_cases(manifests, secured)
     try:
         experiment = assemble_experiment(folder, data, cases)
+        experiment = step_names.resolve_names(replace(experiment, kinds=manifests.kinds))
     except UsageError as error:
         source = path if data else path.parent
         raise UsageError(f"{source}: {error}") from error
     warnings = list(manifests.warnings)
     warnings += [f"{path}: {warning}" for warning in experiment.warnings]
+    lab_reference = lab_references.find_reference(experiment.cases, experiment.step_tables)
+    if lab_reference:
+        warnings.append(f"{path.parent}: {lab_references.format_warning(lab_reference)}")
     misnamed = []
     for file in misnamed_files:
         stands_for_cases = file.name.lower().startswith("case") and not path.exists()
@@ -75,10 +79,10 @@ def read_experiment(folder: Path) -> Experiment:
         warnings=tuple(warnings),
         misnamed=tuple(misnamed),
         mistakes=mistakes,
-        kinds=manifests.kinds,
         replicated=frozenset(manifests.replicated),
         secured_namespaces=secured,
-        merges_namespaces=True,
+        places_pods=True,
+        lab_reference=lab_reference,
         source_digest=sha256_json(source_files),
         source_files=source_files,
     )

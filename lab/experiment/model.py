@@ -19,8 +19,9 @@ from lab.experiment import legacy
 from lab.experiment.cases import HELPERS, Case
 from lab.experiment.decode import decode
 from lab.experiment.loads import build_command
+from lab.experiment.namespaces import SECOND_SHELTER, Placement, get_written_namespace, set_namespace
 from lab.experiment.program import Program
-from lab.experiment.render import render_objects, render_pod
+from lab.experiment.render import render_objects, render_placed_objects, render_pod
 from lab.experiment.schema import (
     NAMESPACE,
     Load,
@@ -34,6 +35,7 @@ from lab.experiment.services import list_reachable_hosts
 from lab.experiment.substitution.draft import Substituted
 from lab.experiment.substitution.table import NODE, substitute
 from lab.experiment.variables import list_variables, render_template
+from lab.manifest.pods import MEASURED
 from lab.manifest.workloads import CONFIG_KINDS, SERVICE, get_mapping
 from lab.manifest.yaml_values import read_values
 
@@ -67,8 +69,14 @@ class Experiment:
     """The pods whose workloads ask for another number of pods than one."""
     secured_namespaces: frozenset[str] = frozenset()
     """The Namespaces whose Pod Security labels judge their pods as written."""
-    merges_namespaces: bool = False
-    """Whether the manifests of all namespaces share one. `lab try` places each pod with its own policies instead."""
+    places_pods: bool = False
+    """Whether each stage puts the manifests into the namespaces that they name. `lab try` has done that beforehand."""
+    lab_reference: str = ""
+    """A text such as ``db.lab.svc``, because of which all pods run in ``lab`` although they name other namespaces."""
+    placement: Placement = field(default_factory=Placement)
+    """The namespaces in one stage. The experiment as it is loaded has all manifests in ``lab``, as stamps hash them."""
+    unplaced: Experiment | None = field(default=None, repr=False)
+    """The experiment as it was loaded, if this one has a ``placement``."""
     load_error: str = ""
     """Why ``manifests/`` cannot be loaded. Such an experiment is empty, and only serves to read stored results."""
     source_digest: str = ""
@@ -79,8 +87,6 @@ class Experiment:
     """Whether to render as the releases of formats 1 and 2 did, which only serves to recognize their stamps."""
     renders_retired_rows: bool = False
     """Whether to substitute real images as releases up to 0.5.0 did, which also only serves that purpose."""
-    leaves_objects_behind: bool = False
-    """Whether a pod of ``kube-*`` gets no copies of the objects that it refers to, as up to 0.17.3. For stamps too."""
     _renderings: dict[Hashable, str] = field(default_factory=dict, init=False, repr=False, compare=False)
     """Every stored attempt is compared with the same pods, which are slow to render."""
     stage_inputs: dict[Hashable, JSON] = field(default_factory=dict, init=False, repr=False, compare=False)
@@ -100,6 +106,16 @@ class Experiment:
     def edited_scripts(self) -> frozenset[str]:
         """The names of the node scripts that the user has edited."""
         return node_scripts.find_edited(self.scripts)
+
+    @cached_property
+    def named_namespaces(self) -> frozenset[str]:
+        """The namespaces other than ``lab`` that the user's pods and objects name. `lab try` has none."""
+        if not self.places_pods:
+            return frozenset()
+        cases = [case for name, case in self.cases.items() if not self.is_built_in(name)]
+        names = {case.written_namespace for case in cases}
+        names.update(get_written_namespace(obj) for case in cases for obj in case.objects)
+        return frozenset(names - {"", NAMESPACE})
 
     @cached_property
     def steps(self) -> list[Step]:
@@ -163,6 +179,10 @@ class Experiment:
         """Return the name of a case's pod in the API. That of a mirror pod ends with the node's name."""
         return f"{case}-{NODE}" if self.cases[case].static else case
 
+    def qualify(self, case: str) -> str:
+        """Return the name of a case's pod in the kubelet's statistics and log, such as ``lab/web``."""
+        return f"{self.cases[case].namespace}/{case}"
+
     def list_object_names(self) -> set[tuple[str, str]]:
         """Return the namespace and name of every object that a stage may apply."""
         names = set()
@@ -171,8 +191,28 @@ class Experiment:
                 if isinstance(document, dict):
                     metadata = get_mapping(document, "metadata")
                     namespace = metadata.get("namespace", "default")
-                    names.add((namespace, str(metadata.get("name"))))
-        return names
+                    for possible in (namespace, *self.named_namespaces):
+                        names.add((possible, str(metadata.get("name"))))
+        return names | {(SECOND_SHELTER, name) for name in HELPERS}
+
+    def load_documents(self, name: str) -> list[JSON]:
+        """Return the rendered objects of a case. A pod follows the objects that it requires."""
+        return [document for document in yaml.load_all(self.render(name), Loader=yaml.CSafeLoader) if document]
+
+    def list_objects(self, name: str) -> list[JSON]:
+        """Return the objects of a case as they are written or as their template renders them. A pod has none."""
+        case = self.cases[name]
+        return [] if case.is_pod else list(case.objects) or self.load_documents(name)
+
+    def list_deleted(self, names: Sequence[str]) -> list[JSON]:
+        """Return the objects other than pods that a step deletes by these names.
+
+        A name that a Namespace shares with other objects stands only for those.
+        """
+        deleted = []
+        for objects in [self.load_documents(name) for name in names if name in self.cases and name not in self.pods]:
+            deleted += [obj for obj in objects if obj["kind"] != "Namespace"] or objects
+        return deleted
 
     def get_preset(self, name: str) -> Preset:
         """Return a preset, or raise UsageError."""
@@ -203,11 +243,17 @@ class Experiment:
             case = legacy.restore_sparse_files(case)
             if case.objects or case.spec:
                 return legacy.render(case, _choose_command(case, changes), self.cases)
+        if name in self.placement.objects:
+            return render_placed_objects(self.placement.objects[name])
         if case.objects:
             return render_objects(case.objects, case.namespace)
         if substituted := self.substitute(name, **changes):
             return render_pod(substituted, case.security_namespace)
-        return self._render_template(name, case, changes)
+        text = self._render_template(name, case, changes)
+        if name in self.placement.annotated:
+            # A template may have a fixed namespace.
+            return yaml.safe_dump(_annotate(set_namespace(yaml.safe_load(text), case.namespace)), sort_keys=False)
+        return text
 
     def _render_template(self, name: str, case: Case, changes: Mapping[str, Any]) -> str:
         variables = list_variables(case, _choose_command(case, changes))
@@ -232,11 +278,11 @@ class Experiment:
         case = structs.replace(self.cases[name], **changes)
         if not case.spec:
             return None
-        objects = self.index_objects(self.cases[name].namespace)
+        objects = self.index_objects((self.unplaced or self).cases[name].namespace)
         hosts: set[str] = set()
         if self.uses_services:
-            hosts = list_reachable_hosts(self.cases.values(), case.namespace)
-        return substitute(
+            hosts = list_reachable_hosts(self._list_placed_objects(), self.cases.values(), case.namespace)
+        pod = substitute(
             case,
             _choose_command(case, changes),
             objects,
@@ -245,9 +291,18 @@ class Experiment:
             hosts=hosts,
             with_retired_rows=self.renders_retired_rows,
         )
+        return replace(pod, pod=_annotate(pod.pod)) if name in self.placement.annotated else pod
+
+    def _list_placed_objects(self) -> list[JSON]:
+        objects: list[JSON] = []
+        for name, case in self.cases.items():
+            objects += self.placement.objects.get(name, [set_namespace(obj, case.namespace) for obj in case.objects])
+        return objects
 
     def index_objects(self, namespace: str = NAMESPACE) -> dict[tuple[str, str], JSON]:
         """Return the objects other than pods by kind and name, without those that only affect other namespaces."""
+        if self.unplaced:
+            return self.unplaced.index_objects(namespace)
         scoped_kinds = ["ResourceQuota"]
         if self.node.real_images:
             scoped_kinds += CONFIG_KINDS
@@ -279,8 +334,7 @@ class Experiment:
 
     def render_metadata(self, name: str) -> JSON:
         """Return the metadata of the last object of a case, which follows those that a pod requires."""
-        *_, document = yaml.load_all(self.render(name), Loader=yaml.CSafeLoader)
-        return dict(document["metadata"])
+        return dict(self.load_documents(name)[-1]["metadata"])
 
     def render_stage(self, stage: str, *names: str, **changes: Any) -> dict[str, str]:
         """Render the objects of a stage and the named cases."""
@@ -296,9 +350,15 @@ class Experiment:
         in_steps: set[str] = set()
         for step in self.steps:
             in_steps.update(to_tuple(step.apply))
-        objects = [name for name, case in self.cases.items() if case.objects]
+        objects = [name for name, case in self.cases.items() if case.objects and not case.part_of]
         default = tuple(name for name in objects if name not in in_steps)
         return to_tuple(self.get_settings(stage).objects, default)
+
+
+def _annotate(pod: JSON) -> JSON:
+    """Return a pod with the annotation by which reports recognize it outside the namespace ``lab``."""
+    annotations = {**get_mapping(pod["metadata"], "annotations"), MEASURED: "true"}
+    return pod | {"metadata": pod["metadata"] | {"annotations": annotations}}
 
 
 def _choose_command(case: Case, changes: Mapping[str, Any]) -> list[str]:

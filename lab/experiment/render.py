@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable, Sequence
 import yaml
 
 from lab.core.model import JSON, canonical_json, sha256_text
-from lab.experiment.reach import choose_namespace
+from lab.experiment.namespaces import SYSTEM_PREFIX, get_written_namespace
 from lab.experiment.substitution.draft import Substituted
 from lab.experiment.substitution.table import DEFAULTS, substitute_object
 from lab.manifest.workloads import get_mapping
@@ -41,13 +41,19 @@ def _sort(mapping: JSON, first: Sequence[str]) -> JSON:
     return {key: mapping[key] for key in order if key in mapping}
 
 
+def render_placed_objects(documents: Iterable[JSON]) -> str:
+    """Render objects that already have their namespaces."""
+    return yaml.safe_dump_all(map(substitute_object, documents), sort_keys=False)
+
+
 def render_objects(
     documents: Iterable[JSON], namespace: str, substitute: Callable[[JSON], JSON] = substitute_object
 ) -> str:
     """Render objects in a namespace, except those in ``kube-*``. Cluster-scoped kinds ignore the namespace."""
 
     def set_namespace(document: JSON) -> JSON:
-        metadata = document["metadata"] | {"namespace": choose_namespace(document, namespace)}
+        written = get_written_namespace(document)
+        metadata = document["metadata"] | {"namespace": written if written.startswith(SYSTEM_PREFIX) else namespace}
         return substitute(document) | {"metadata": metadata}
 
     return yaml.safe_dump_all(map(set_namespace, documents), sort_keys=False)

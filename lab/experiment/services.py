@@ -6,44 +6,40 @@ from collections.abc import Collection, Iterator
 
 from lab.core.model import JSON
 from lab.experiment.cases import Case
-from lab.manifest.workloads import get_mapping
+from lab.manifest.workloads import SERVICE, Object, get_mapping
 
 DOMAIN = "cluster.local"
 
 
-def list_reachable_hosts(cases: Collection[Case], namespace: str) -> set[str]:
-    """Return the names under which a pod in ``namespace`` reaches other pods. A Service without pods gives none."""
+def list_reachable_hosts(objects: Collection[JSON], cases: Collection[Case], namespace: str) -> set[str]:
+    """Return the names under which a pod in ``namespace`` reaches other pods. A Service without pods gives none.
+
+    Each of the ``objects`` must have ``metadata.namespace``.
+    """
     hosts = set()
-    for case in cases:
-        pods = [pod for pod in cases if pod.spec and pod.namespace == case.namespace]
-        for name in _list_names(case, pods):
-            qualified = f"{name}.{case.namespace}"
+    for service in [obj for obj in objects if obj.get("kind") == SERVICE]:
+        own_namespace = service["metadata"]["namespace"]
+        for name in _list_names(service, [pod for pod in cases if pod.spec and pod.namespace == own_namespace]):
             for suffix in ("", ".svc", f".svc.{DOMAIN}", f".svc.{DOMAIN}."):
-                hosts.add(qualified + suffix)
-            if case.namespace == namespace:
+                hosts.add(f"{name}.{own_namespace}{suffix}")
+            if own_namespace == namespace:
                 hosts.add(name)
     return hosts
 
 
-def _list_names(case: Case, pods: list[Case]) -> Iterator[str]:
-    """Yield the names of a case's Services and of their pods, relative to their namespace."""
-    for obj in case.objects:
-        if obj.get("kind") != "Service":
+def _list_names(service: JSON, pods: list[Case]) -> Iterator[str]:
+    """Yield the names of a Service and of its pods, relative to their namespace."""
+    name = str(service["metadata"].get("name"))
+    for pod in pods:
+        if not selects(service, get_mapping(pod.metadata, "labels")):
             continue
-        name = str(get_mapping(obj, "metadata").get("name"))
-        for pod in pods:
-            if not _selects(obj, pod):
-                continue
-            yield name
-            spec = pod.spec or {}
-            if spec.get("subdomain") == name and spec.get("hostname"):
-                yield f"{spec['hostname']}.{name}"
+        yield name
+        spec = pod.spec or {}
+        if spec.get("subdomain") == name and spec.get("hostname"):
+            yield f"{spec['hostname']}.{name}"
 
 
-def _selects(service: JSON, pod: Case) -> bool:
-    spec = get_mapping(service, "spec")
-    selector = get_mapping(spec, "selector")
-    if not selector:
-        return False
-    labels = get_mapping(pod.metadata, "labels")
-    return all(labels.get(key) == value for key, value in selector.items())
+def selects(service: JSON, labels: Object) -> bool:
+    """Return whether a Service selects a pod of its namespace that has these labels."""
+    selector = get_mapping(get_mapping(service, "spec"), "selector")
+    return bool(selector) and all(labels.get(key) == value for key, value in selector.items())

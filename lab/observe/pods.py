@@ -62,9 +62,7 @@ class ListedPod:
     @property
     def is_measured(self) -> bool:
         """Whether the pod is the experiment's. `lab try` uses a namespace for each set of LimitRanges and quotas."""
-        if self.namespace == "lab" or self.namespace.startswith("lab-try-"):
-            return True
-        return MEASURED in get_mapping(self.item["metadata"], "annotations")
+        return self.namespace.startswith("lab-try-") or is_measured(self.item)
 
     @property
     def stored(self) -> str:
@@ -94,8 +92,13 @@ def parse_pod_list(text: str, name: str = "pods.json", *, counts_as_written: boo
 
 
 def parse_lab_pods(text: str) -> dict[str, ListedPod]:
-    """Return the pods of the lab's namespace by name."""
-    return {pod.name: pod for pod in parse_pod_list(text) if pod.namespace == "lab"}
+    """Return the experiment's pods by name."""
+    return {pod.name: pod for pod in parse_pod_list(text) if is_measured(pod.item)}
+
+
+def is_measured(pod: JSON) -> bool:
+    """Return whether a Pod is the experiment's: it is in the namespace ``lab``, or has the lab's annotation."""
+    return pod["metadata"]["namespace"] == "lab" or MEASURED in get_mapping(pod["metadata"], "annotations")
 
 
 def find_critical_pods(text: str) -> set[str]:

@@ -37,6 +37,7 @@ QUOTA_REFUSAL = re.compile(r"(?:exceeded|failed) quota: (?P<quota>[^\s,:]+)[,:] 
 """The API server's reason if a pod exceeds a quota, or lacks a request or limit that the quota counts."""
 QUOTA_NOT_READY = "status unknown for quota: "
 POD_SECURITY_REFUSAL = "violates PodSecurity "
+POLICY_REFUSAL = "ValidatingAdmissionPolicy '"
 """The API server's reason has no field that names the admission plugin."""
 
 _PATTERNS = [pattern.pattern for pattern in (PROBE_FAILURE, PROBE_KILL, CLIENT_ERROR, CONTAINER_ENDED, RESIZE_ERROR)]

@@ -41,7 +41,7 @@ class CellRun:
         """Whether an error ended the measurement on this node. If so, the cluster may be broken."""
         self.has_lost_connection = False
         """Whether the lab has given up its connection to a droplet or an SSH host."""
-        self.applied: dict[tuple[str, str], set[str]] = {}
+        self.applied: dict[str, set[str]] = {}
         self.admissions: dict[str, str] = {}
         self._durations_s: dict[str, float] = {}
         self._phase_start_s = read_connected_s()

@@ -16,10 +16,11 @@ from lab.core.formatting import group_pairs
 from lab.core.model import Cell, UsageError
 from lab.experiment.model import Experiment
 from lab.experiment.schema import NAMESPACE
+from lab.experiment.substitution.edited import EditedPod
 from lab.report import article_order
 from lab.rules import ranking
 from lab.stages import by_name
-from lab.stages.common.admissions import policies
+from lab.stages.common.admissions import assumptions, placement
 from lab.stages.common.contract import Stage
 from lab.stages.eviction import planned
 from lab.stages.eviction.repetition import shorten_names
@@ -102,18 +103,16 @@ def list_warnings(claims: Sequence[Claim], experiment: Experiment) -> list[str]:
     Such a claim reads a value that the lab influences. For example, the lab may replace a pod's image or add objects to
     the cluster.
     """
-    pods = {name: pod for name in experiment.pods if (pod := experiment.substitute(name))}
     warnings = []
+    by_stage: dict[str, dict[str, EditedPod]] = {}
     for claim in claims:
         names = _list_pods(claim.stage, experiment)
         if not names:
             continue
         stage = by_name[claim.stage]
-        by_pod = policies.list_substitutions(stage, experiment)
-        measured = {}
-        for name in filter(pods.__contains__, names):
-            pod = replace(pods[name], changes=pods[name].changes | by_pod.get(name, {}))
-            measured[name] = pod.to_edited()
+        if stage.name not in by_stage:
+            by_stage[stage.name] = _edit_pods(names, stage, experiment)
+        measured = by_stage[stage.name]
         if text := write_warning(claim, stage, measured, experiment.step_tables, stage.use.plan_additions(experiment)):
             warnings.append(f"claim {claim.id}: {text}")
     return warnings
@@ -169,6 +168,17 @@ def _explain_other_order(claim: Claim, cell: Cell, experiment: Experiment) -> It
         f"claim {claim.id} lists the article's order, and will probably be FALSIFIED, because the sizes of your pods "
         f"predict {predicted}: {article_order.advise_edit(claim)}"
     )
+
+
+def _edit_pods(names: Sequence[str], stage: Stage, experiment: Experiment) -> dict[str, EditedPod]:
+    """Return those of the named pods that have a manifest, with all that the lab changes for them in a stage."""
+    placed = placement.place(stage, experiment)
+    by_pod = assumptions.list_substitutions(stage, experiment)
+    edited = {}
+    for name in names:
+        if pod := placed.substitute(name):
+            edited[name] = replace(pod, changes=pod.changes | by_pod.get(name, {})).to_edited()
+    return edited
 
 
 def _list_pods(stage: str, experiment: Experiment) -> tuple[str, ...]:

@@ -148,7 +148,11 @@ def describe_price(lab: Lab) -> str:
 
 def _describe_namespaces(lab: Lab) -> str:
     experiment = lab.experiment
-    names = sorted({experiment.cases[pod].namespace for pod in experiment.pods} or {NAMESPACE})
+    cases = [experiment.cases[pod] for pod in experiment.pods]
+    names = sorted({case.namespace for case in cases} or {NAMESPACE})
+    if experiment.named_namespaces and not experiment.lab_reference:
+        unnamed = {NAMESPACE for case in cases if case.written_namespace in ("", NAMESPACE)}
+        names = sorted(experiment.named_namespaces | unnamed)
     noun = "namespace" if len(names) == 1 else "namespaces"
     return f"{noun} {', '.join(names)}"
 

@@ -28,7 +28,6 @@ from lab.runner import claim_check
 from lab.runner.lab import Lab
 from lab.runner.plan import Plan
 from lab.stages import by_name, list_default_names, written
-from lab.stages.common.admissions import policies
 from lab.stages.common.collecting import inside
 from lab.stages.common.contract import Setup, Stage
 from lab.stages.cpu import loads
@@ -143,7 +142,6 @@ def _list_checks(plan: Plan, lab: Lab) -> list[Callable[[], object]]:
         checks += [
             partial(node_scripts.hash_scripts, stage.scripts, cell.distro, lab.scripts, ()) for cell in plan.cells
         ]
-    checks += [partial(policies.validate, stage, experiment) for stage in plan.stages]
     return checks
 
 

@@ -13,10 +13,11 @@ from functools import partial
 from lab.core.model import JSON, ParseError, Raw, canonical_json
 from lab.experiment.dry_runs import STAGE_NAME, list_objects, read_items, read_pods
 from lab.experiment.model import Experiment
-from lab.experiment.reach import get_written_namespace
+from lab.experiment.namespaces import get_written_namespace, set_namespace
 from lab.experiment.schema import NAMESPACE
+from lab.nodes.host import Completed
 from lab.stages.common.admissions.requests import ask_pod_security, format_rejection, wait_for_namespace
-from lab.stages.common.collecting import admission_waits
+from lab.stages.common.collecting import admission_waits, namespace_setup
 from lab.stages.common.collecting.context import StageContext
 from lab.stages.common.contract import Setup, Stage
 from lab.stages.common.pod_use import PodUse
@@ -26,7 +27,7 @@ from lab.stages.common.values.tables import Entry, Labels, Table
 FEW_PODS = 20
 """With more submitted pods than this, reports move the table of refused pods to their details section."""
 FILE = "dry-runs.jsonl"
-PATH = f"/api/v1/namespaces/{NAMESPACE}/pods?dryRun=All&fieldValidation=Warn"
+PATH = "/api/v1/namespaces/{namespace}/pods?dryRun=All&fieldValidation=Warn"
 """The API path for a dry run of a pod's creation.
 
 With ``fieldValidation=Warn``, a field that the version does not know is dropped with a warning, not rejected.
@@ -61,18 +62,29 @@ def collect(ctx: StageContext) -> None:
     ctx.apply_objects(STAGE)
     kinds = [obj.get("kind") for obj in list_objects(ctx.experiment)]
     if "ResourceQuota" in kinds:
-        admission_waits.wait_for_quotas(ctx)
+        namespace_setup.wait_for_quotas(ctx.kubectl, [NAMESPACE])
     if "ValidatingAdmissionPolicy" in kinds:
         admission_waits.wait_for_policies(ctx)
     secured = _select_secured(ctx.experiment)
     lines = []
     try:
         for name, pod in read_pods(ctx.experiment).items():
-            refusal = ask_pod_security(ctx.kubectl, pod, secured[name]) if name in secured else None
-            response = refusal or wait_for_namespace(partial(ctx.kubectl.post, PATH, pod)).require_verdict()
+            response = _submit(ctx, name, pod, secured.get(name, ""))
             lines.append(json.dumps({"pod": name, **asdict(response)}) + "\n")
     finally:
         ctx.save(FILE, "".join(lines))
+
+
+def _submit(ctx: StageContext, name: str, pod: JSON, security_namespace: str) -> Completed:
+    """Send a pod to its namespace. If that is not ``security_namespace``, Pod Security first judges it there."""
+    namespace = ctx.experiment.placement.pods.get(name, NAMESPACE)
+    if security_namespace not in ("", namespace) and (
+        refusal := ask_pod_security(ctx.kubectl, pod, security_namespace)
+    ):
+        return refusal
+    post = partial(ctx.kubectl.post, PATH.format(namespace=namespace), set_namespace(pod, namespace))
+    with ctx.judge_as_in_lab(name):
+        return wait_for_namespace(post).require_verdict()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -7,7 +7,8 @@ An admitted pod exists until the stage ends, so it counts against the quotas whe
 from __future__ import annotations
 
 import json
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass
 from fractions import Fraction
 from functools import partial
@@ -16,17 +17,22 @@ from typing import Any
 
 import yaml
 
+from lab.core.formatting import group_pairs
 from lab.core.model import JSON, ParseError, Raw
 from lab.core.partial_text import UnknownPart
+from lab.experiment.cases import HELPERS
 from lab.experiment.model import Experiment
-from lab.experiment.render import render_objects
+from lab.experiment.namespaces import set_namespace
+from lab.experiment.render import render_placed_objects
 from lab.experiment.substitution import decisions
+from lab.kubernetes.client.kubectl import parse_object
 from lab.kubernetes.client.responses import is_rejection, list_error_statuses, list_reasons
 from lab.nodes.host import Deadline
 from lab.rules.cgroups import BEST_EFFORT
 from lab.rules.messages import QUOTA_NOT_READY, QUOTA_REFUSAL
 from lab.rules.qos import Behaviour, classify
 from lab.rules.quantities import parse_quantity
+from lab.stages.common.collecting import namespace_setup
 from lab.stages.common.collecting.context import StageContext, poll
 from lab.stages.common.contract import Stage
 from lab.stages.common.pod_use import Addition, PodUse
@@ -62,27 +68,68 @@ def collect(ctx: StageContext) -> None:
     """Create the quotas, then submit every pod as a dry run and for real, and save the responses."""
     kubectl = ctx.kubectl
     names = pods(ctx.experiment)
+    placed = ctx.experiment.placement.pods
+    by_namespace = group_pairs((placed.get(name, QUOTA_NAMESPACE), name) for name in names) or {QUOTA_NAMESPACE: []}
+    own_namespaces = [namespace for namespace in by_namespace if namespace != QUOTA_NAMESPACE]
     kubectl.apply(ctx.experiment.render("quota-namespace"))
     has_default = ctx.experiment.get_settings("quota").default_quota
-    if has_default:
-        kubectl.apply(_render_quota(ctx.experiment))
-    ctx.apply_objects(STAGE, **POD_OVERRIDES)
-    selected = [DEFAULT_QUOTA] if has_default and has_only_default_quota(ctx.experiment) else []
-    if not selected:
-        ctx.save(PLAN, json.dumps({"cases": names, "default_quota": has_default}) + "\n")
-    query = ("resourcequota", *selected, "-n", QUOTA_NAMESPACE)
-    _wait_for_quotas(ctx, query)
-    ctx.save("quota.json", kubectl.get_text(*query))
-    for name in names:
-        for mode in MODES:
-            result = ctx.create_pod(name, dry_run=mode == "dry_run", **POD_OVERRIDES)
-            response = {"exit": result.exit_status, "stdout": result.stdout, "stderr": result.stderr}
-            ctx.save(f"answer-{name}-{mode}.json", json.dumps(response, sort_keys=True) + "\n")
-    ctx.save("quota-after.json", kubectl.get_text(*query))
-    ctx.save("pods-after.json", kubectl.get_text("pods", "-n", QUOTA_NAMESPACE))
-    if names:
-        kubectl.request_deletion(QUOTA_NAMESPACE, names)
-        ctx.wait_deleted(names, QUOTA_NAMESPACE)
+    with _borrow_namespaces(ctx, own_namespaces):
+        if has_default:
+            for namespace in by_namespace:
+                kubectl.apply(_render_quota(ctx.experiment, namespace))
+        ctx.apply_objects(STAGE, **POD_OVERRIDES)
+        selected = [DEFAULT_QUOTA] if has_default and has_only_default_quota(ctx.experiment) else []
+        if not selected:
+            ctx.save(PLAN, json.dumps({"cases": names, "default_quota": has_default}) + "\n")
+        query = ("resourcequota", *selected)
+        for namespace in by_namespace:
+            _wait_for_quotas(ctx, query, namespace)
+        ctx.save("quota.json", _get_text(ctx, query, by_namespace))
+        for name in names:
+            changes = POD_OVERRIDES | {"namespace": placed.get(name, QUOTA_NAMESPACE)}
+            for mode in MODES:
+                result = ctx.create_pod(name, dry_run=mode == "dry_run", **changes)
+                response = {"exit": result.exit_status, "stdout": result.stdout, "stderr": result.stderr}
+                ctx.save(f"answer-{name}-{mode}.json", json.dumps(response, sort_keys=True) + "\n")
+        ctx.save("quota-after.json", _get_text(ctx, query, by_namespace))
+        ctx.save("pods-after.json", _get_text(ctx, ("pods",), by_namespace))
+        for namespace, submitted in by_namespace.items():
+            if submitted:
+                kubectl.request_deletion(namespace, submitted)
+                ctx.wait_deleted(submitted, namespace)
+
+
+@contextmanager
+def _borrow_namespaces(ctx: StageContext, namespaces: Sequence[str]) -> Iterator[None]:
+    """Empty the user's namespaces of pods and quotas for the ``with`` block, and leave no quota of this stage there.
+
+    A quota that is created again has not counted the pods of another stage. Each stage applies its own quotas.
+    """
+
+    def delete_quotas() -> None:
+        for namespace in namespaces:
+            ctx.kubectl.call("delete", "resourcequotas", "--all", "-n", namespace, repeatable=True)
+
+    manifests = ctx.experiment.render_stage("quota", **POD_OVERRIDES).values()
+    namespace_setup.create_namespaces(ctx.kubectl, manifests, namespaces)
+    for namespace in namespaces:
+        if earlier := [name for name in ctx.list_pods(namespace) if name in ctx.experiment.pods]:
+            ctx.kill_pods(earlier, namespace)
+            ctx.wait_deleted(earlier, namespace)
+    delete_quotas()
+    try:
+        yield
+    finally:
+        delete_quotas()
+
+
+def _get_text(ctx: StageContext, query: Sequence[str], namespaces: Iterable[str]) -> str:
+    """Return the output of `kubectl get` for one namespace, or a List with the items of several."""
+    texts = [ctx.kubectl.get_text(*query, "-n", namespace) for namespace in namespaces]
+    if len(texts) == 1:
+        return texts[0]
+    items = [item for text in texts for item in _list_items(parse_object(text))]
+    return json.dumps({"apiVersion": "v1", "kind": "List", "items": items}, indent=4) + "\n"
 
 
 def _list_items(document: JSON) -> list[JSON]:
@@ -95,13 +142,13 @@ def _load_objects(manifest: str) -> list[JSON]:
     return [obj for document in documents for obj in _list_items(document)]
 
 
-def _render_quota(experiment: Experiment) -> str:
-    """Render ``quota.yaml.j2`` in the namespace of the pods, even if the template names another one or none."""
+def _render_quota(experiment: Experiment, namespace: str) -> str:
+    """Render ``quota.yaml.j2`` in a namespace of the pods, even if the template names another one or none."""
     manifest = experiment.render("quota")
     objects = _load_objects(manifest)
-    if all(obj["metadata"].get("namespace") == QUOTA_NAMESPACE for obj in objects):
+    if all(obj["metadata"].get("namespace") == namespace for obj in objects):
         return manifest
-    return render_objects(objects, QUOTA_NAMESPACE)
+    return render_placed_objects(set_namespace(obj, namespace) for obj in objects)
 
 
 def has_only_default_quota(experiment: Experiment) -> bool:
@@ -121,14 +168,12 @@ def _is_counted(quota: JSON) -> bool:
     return status is not None and status.get("hard") == quota.get("spec", {}).get("hard")
 
 
-def _wait_for_quotas(ctx: StageContext, query: Sequence[str]) -> None:
+def _wait_for_quotas(ctx: StageContext, query: Sequence[str], namespace: str) -> None:
     """Wait for the status of the quotas, and for the default ServiceAccount, without which every pod is rejected."""
 
     def probe() -> tuple[bool, str]:
-        quotas = _list_items(ctx.kubectl.get(*query))
-        account = ctx.kubectl.call(
-            "get", "serviceaccount", "default", "-n", QUOTA_NAMESPACE, check=False, repeatable=True
-        )
+        quotas = _list_items(ctx.kubectl.get(*query, "-n", namespace))
+        account = ctx.kubectl.call("get", "serviceaccount", "default", "-n", namespace, check=False, repeatable=True)
         if not all(map(_is_counted, quotas)):
             return False, "the quota controller has not counted the pods"
         error = account.stderr.strip()[-100:] or f"exit status {account.exit_status}"
@@ -197,7 +242,7 @@ def parse(raw: Raw) -> QuotaAnswers:
         raise ParseError("no ResourceQuota applied in the namespace", QUOTA_NAMESPACE)
     submitted = [_parse_pod_name(file) for file in responses]
     admissions = {}
-    for name in dict.fromkeys(submitted + sorted(stored)):
+    for name in dict.fromkeys(submitted + sorted(stored - HELPERS.keys())):
         admissions[name] = QuotaAdmission(
             dry_run=parse_answer(responses.get(f"answer-{name}-dry_run.json")),
             create=parse_answer(responses.get(f"answer-{name}-create.json")),
@@ -214,7 +259,12 @@ def _read_plan(raw: Raw) -> JSON:
 def _parse_quotas(text: str) -> dict[str, JSON]:
     """Return the ``spec`` of each ResourceQuota, by name. Like admission, skip a quota that has no status yet."""
     quotas = _list_items(json.loads(text))
-    return {quota["metadata"]["name"]: quota["spec"] for quota in quotas if _is_counted(quota)}
+    specs: dict[str, JSON] = {}
+    for quota in filter(_is_counted, quotas):
+        metadata = quota["metadata"]
+        if specs.setdefault(metadata["name"], quota["spec"]) != quota["spec"]:
+            specs[f"{metadata['namespace']}/{metadata['name']}"] = quota["spec"]
+    return specs
 
 
 def _parse_pod_name(file: str) -> str:
@@ -367,7 +417,7 @@ STAGE = Stage(
     use=PodUse(
         settings=("pods", "objects", "default_quota"),
         namespace=QUOTA_NAMESPACE,
-        override=lambda experiment, name: POD_OVERRIDES,
+        override=lambda experiment, name: {"scheduled": False},
         plan_additions=_plan_additions,
         read_additions=_read_additions,
     ),

@@ -16,7 +16,7 @@ from lab.core.model import JSON, UsageError
 from lab.experiment.cases import HELPERS, Case
 from lab.experiment.model import Experiment
 from lab.experiment.schema import NAMESPACE, StageSettings
-from lab.stages.common.admissions import policies
+from lab.stages.common.admissions import assumptions, placement
 from lab.stages.common.contract import Stage
 
 _NOT_FIELDS_OF_THE_POD = ("label", "load", "name", "template")
@@ -40,8 +40,6 @@ def validate(stage: Stage, experiment: Experiment) -> None:
         remedy = f"remove the key, or leave the pod out of [stages.{stage.name}]"
         if not experiment.cases[name].is_placed:
             raise UsageError(f"cases.{name}.scheduled: the {stage.name} stage needs a running pod; {remedy}")
-        if experiment.cases[name].namespace != NAMESPACE and name in stage.pods(experiment):
-            raise UsageError(f"cases.{name}.namespace: the {stage.name} stage measures only {NAMESPACE}; {remedy}")
 
 
 def list_substitutions(stage: Stage, experiment: Experiment) -> list[str]:
@@ -50,7 +48,7 @@ def list_substitutions(stage: Stage, experiment: Experiment) -> list[str]:
     For example, the cpu stage overrides a pod's ``lives_s`` in cases.toml. A stage may also ignore a key, or a
     LimitRange may have no effect because it is in a different namespace from the pods.
     """
-    lines = policies.describe_unreached(stage, experiment)
+    lines = assumptions.describe_unreached(stage, experiment) + placement.describe_differences(stage, experiment)
     if not stage.use.settings:
         return lines
     lines += stage.use.describe_unmet(experiment)

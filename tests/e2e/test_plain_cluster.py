@@ -11,11 +11,11 @@ from dataclasses import dataclass, replace
 import pytest
 import yaml
 
-from lab.core.model import Judgement, UsageError, Verdict
+from lab.core.model import Judgement, Verdict
 from lab.experiment.loading import read_experiment
 from lab.runner.validation import validate_settings
 from tests.e2e.generated_folders import KINDS, Folder, generate, get_name, get_pod_spec
-from tests.e2e.oracles import SEED, build_plan, format_claim, measure, start_cluster
+from tests.e2e.oracles import SEED, build_plan, delete_policies, format_claim, measure, start_cluster
 from tests.e2e.plain_cluster import collect_outcomes
 
 pytestmark = [pytest.mark.scenario, pytest.mark.ci]
@@ -93,12 +93,10 @@ def list_comparisons(folder, workloads, outcomes):
     return {f"value-{number}": comparison for number, comparison in enumerate(comparisons)}
 
 
-def write_folder(path, folder, workloads, comparisons):
+def write_folder(path, folder, comparisons):
     settings = []
     for stage in STAGES:
         settings.append(f"[stages.{stage}]")
-        if workloads != folder.workloads:
-            settings.append(f"pods = {[get_name(workload) for workload in workloads]}")
         if stage == "quota" and not folder.has_default_quota:
             settings.append("default_quota = false")
     claims = [comparison.format_claim(name) for name, comparison in comparisons.items()]
@@ -106,11 +104,6 @@ def write_folder(path, folder, workloads, comparisons):
     (path / "manifests/cases.toml").write_text("\n".join(settings))
     (path / "manifests/objects.yaml").write_text(yaml.safe_dump_all(folder.objects + folder.workloads))
     (path / "CLAIM.md").write_text("\n".join(claims))
-
-
-def select_first_namespace(folder):
-    namespace = folder.get_namespace(folder.workloads[0])
-    return [workload for workload in folder.workloads if folder.get_namespace(workload) == namespace]
 
 
 @pytest.fixture(scope="module")
@@ -125,7 +118,10 @@ def outcomes(cluster, request, tests_by_file):
     needed = []
     for item in tests_by_file[request.path]:
         needed += item.callspec.params.get("folders") or [item.callspec.params["folder"]]
-    return collect_outcomes(cluster, [folder for folder in FOLDERS if folder in needed])
+    collected = collect_outcomes(cluster, [folder for folder in FOLDERS if folder in needed])
+    # The lab uses the same namespaces, and must create these itself.
+    delete_policies(cluster)
+    return collected
 
 
 @pytest.fixture(scope="module")
@@ -134,9 +130,9 @@ def compare(cluster, outcomes, load_lab, tmp_path_factory):
     root = tmp_path_factory.mktemp("folders")
     compared = {}
 
-    def plan(folder, workloads):
-        comparisons = list_comparisons(folder, workloads, outcomes)
-        write_folder(root / folder.name, folder, workloads, comparisons)
+    def plan(folder):
+        comparisons = list_comparisons(folder, folder.workloads, outcomes)
+        write_folder(root / folder.name, folder, comparisons)
         lab = load_lab(read_experiment(root / folder.name))
         validate_settings(PLAN, lab)
         return lab, comparisons
@@ -145,11 +141,7 @@ def compare(cluster, outcomes, load_lab, tmp_path_factory):
         if folder.name in compared:
             return compared[folder.name]
         print(f"LAB_TEST_SEED={SEED}: {root / folder.name}")
-        try:
-            lab, comparisons = plan(folder, folder.workloads)
-        except UsageError:
-            # Follow the advice of the refusal. The pods of one namespace must not be refused.
-            lab, comparisons = plan(folder, select_first_namespace(folder))
+        lab, comparisons = plan(folder)
         judgements = measure(PLAN, lab, cluster)
         compared[folder.name] = [replace(entry, judgement=judgements[name]) for name, entry in comparisons.items()]
         return compared[folder.name]

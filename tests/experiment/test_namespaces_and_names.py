@@ -80,11 +80,11 @@ def test_another_object_with_such_a_name_is_known_by_its_kind(tmp_path):
     assert experiment.select_objects("class") == ("priorityclass/critical",)
 
 
-def test_a_policy_that_is_left_out_names_the_stage(tmp_path):
+def test_a_policy_without_a_pod_names_the_stage(tmp_path):
     limits = "{apiVersion: v1, kind: ResourceQuota, metadata: {name: few, namespace: shop}, spec: {hard: {pods: 1}}}"
     manifests = {"web.yaml": POD % "web, namespace: batch", "db.yaml": POD % "db, namespace: shop", "few.yaml": limits}
     experiment = Scenario(cases='stages.kernel = { pods = ["web"] }', manifests=manifests).load(tmp_path)
 
     (line,) = written.list_substitutions(by_name["kernel"], experiment)
 
-    assert line.startswith("the kernel stage does not apply ResourceQuota few")
+    assert line == "ResourceQuota few of namespace shop reaches no pod of the kernel stage"

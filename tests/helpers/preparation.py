@@ -6,6 +6,7 @@ from types import SimpleNamespace
 from lab.preparation.hook import UserPods
 from lab.preparation.submission.gate import AdmissionGate
 from lab.stages import by_name
+from lab.stages.common.admissions import placement
 from lab.stages.common.collecting.context import StageContext
 
 
@@ -19,5 +20,6 @@ def prepare_with(fetch):
 def build_context(cluster, experiment, save, stage="class", **fields):
     """Return the context of an attempt whose pods are judged as they were written."""
     gate = AdmissionGate(by_name[stage], experiment, {})
+    experiment = placement.place(by_name[stage], experiment)
     fields = {"params": {}, "progress": print, **fields}
     return StageContext(cluster=cluster, experiment=experiment, save=save, seed=0, gate=gate, **fields)

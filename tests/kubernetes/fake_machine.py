@@ -209,5 +209,5 @@ class FakeApi:
     def list_objects(self, *args):
         return None
 
-    def apply(self, manifest):
+    def apply(self, manifest, field_manager):
         return False

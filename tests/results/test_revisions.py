@@ -19,7 +19,7 @@ from lab.stages.common.contract import Options
 from tests.conftest import ROOT
 from tests.helpers.hog_output import build_hog_output
 from tests.results.test_identity import NEW, OLD, WEB, list_places, make_lab, measure, select_stored  # noqa: F401
-from tests.stages.common.admissions.test_policies import build
+from tests.stages.common.admissions.test_placement import build
 
 # ruff: noqa: F811
 STEPS = by_name["steps"]
@@ -242,7 +242,7 @@ def test_an_attempt_whose_helper_pod_was_rejected_is_set_apart(make_lab, pod, ch
     assert list_eviction_changes(make_lab(WEB), 10, {"unstartable.txt": f"{pod}\n"}) == changes
 
 
-@pytest.mark.parametrize(("namespace", "changes"), [("batch", ["namespaces"]), ("shop", [])])
+@pytest.mark.parametrize(("namespace", "changes"), [("batch", ["namespaces", "placement"]), ("shop", [])])
 def test_only_an_attempt_under_a_foreign_policy_is_set_apart(make_lab, tmp_path, namespace, changes):
     limits = build("LimitRange", "defaults", "shop", {"limits": [{"type": "Container"}]})
     pod = build("Pod", "web", namespace, {"containers": [{"name": "app", "image": "any"}]})

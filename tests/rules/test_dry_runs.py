@@ -11,9 +11,10 @@ import yaml
 from msgspec import structs
 
 from lab.core.model import UsageError
+from lab.experiment.namespaces import set_namespace
 from lab.preparation.submission import admission
 from lab.preparation.submission.quota_trial import sort_by_turn
-from lab.stages.common.admissions.requests import format_rejection, move_pod
+from lab.stages.common.admissions.requests import format_rejection
 from lab.tools.check.discovery import Discovery
 from lab.tools.check.planning import plan_questions
 from lab.tools.check.submitting import submit
@@ -95,7 +96,7 @@ def ask_as_the_lab(api_server, text, folder):
         path = "/apis/apps/v1/namespaces/default/deployments?dryRun=All&fieldValidation=Strict"
         status, answer = api_server.post(path, owner)
     else:
-        status, answer = api_server.dry_run("default", move_pod(experiment.substitute(name).original, ""))
+        status, answer = api_server.dry_run("default", set_namespace(experiment.substitute(name).original, ""))
     return answer if status == 201 else None
 
 

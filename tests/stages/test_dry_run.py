@@ -1,5 +1,6 @@
 """The dry-run stage: its file of pods, and the responses of a real API server."""
 
+from contextlib import nullcontext
 from unittest.mock import Mock
 
 import pytest
@@ -67,7 +68,7 @@ def test_a_failure_keeps_the_responses_before_it(tmp_path):
     load(tmp_path, f"{POD}---\n{POD.replace('web', 'db')}")
     responses = [Response(status=status, exit_status=1, stdout="", stderr="no", seconds=0) for status in (422, 500)]
     saved = {}
-    ctx = Mock(experiment=read_experiment(tmp_path), save=saved.__setitem__)
+    ctx = Mock(experiment=read_experiment(tmp_path), save=saved.__setitem__, judge_as_in_lab=nullcontext)
     ctx.kubectl.post.side_effect = responses
 
     with pytest.raises(CommandError, match="HTTP status 500"):

@@ -130,6 +130,7 @@ def test_the_default_quota_is_marked_among_those_of_the_user():
 
 def test_the_quota_of_a_template_gets_the_namespace_and_is_awaited():
     ctx = Mock()
+    ctx.experiment.placement.pods = {}
     ctx.experiment.get_settings.return_value.pods = ["be"]
     ctx.experiment.get_settings.return_value.default_quota = True
     ctx.experiment.render.return_value = json.dumps(BUDGET)

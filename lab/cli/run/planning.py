@@ -150,6 +150,7 @@ def describe_cost(lab: Lab, cost: Estimate) -> str:
 
 def describe(plan: Plan, lab: Lab, cost: Estimate, missing: Sequence[Standing] = ()) -> list[str]:
     """Return the lines that describe a plan. With ``--missing``, they give the reason for each stage."""
+    from lab.stages.common.admissions import placement
     from lab.stages.common.admissions.records import format_substitutions
 
     if not plan.cells:
@@ -167,9 +168,10 @@ def describe(plan: Plan, lab: Lab, cost: Estimate, missing: Sequence[Standing] =
         lines.append(f"{count(len(skipped), 'claim')} will not be judged; skipped stages: {stages}")
     substitutions = {}
     for stage in plan.stages:
+        placed = placement.place(stage, lab.experiment)
         for name in stage.list_used_pods(lab.experiment):
             if name in lab.experiment.pods:
-                pod = lab.experiment.substitute(name)
+                pod = placed.substitute(name)
                 substitutions[name] = pod.describe() if pod else []
     return lines + format_substitutions(substitutions) + _describe_node_access(plan, lab)
 

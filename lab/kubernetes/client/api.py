@@ -26,7 +26,7 @@ _PATHS = {
 }
 """API paths by kind. Other kinds are left to kubectl."""
 _KINDS = {"node": "Node", "nodes": "Node", "pod": "Pod", "pods": "Pod", "serviceaccounts": "ServiceAccount"}
-_APPLY_QUERY = "fieldManager=kubectl&force=true&fieldValidation=Strict"
+_APPLY_QUERY = "fieldManager={field_manager}&force=true&fieldValidation=Strict"
 _TIMEOUT_S = 60.0
 _MAX_BODY_BYTES = 3 * 1024 * 1024
 """The API server's ``MaxRequestBodyBytes``, which no flag changes."""
@@ -80,16 +80,17 @@ class Api:
         objects = json.loads(response)["items"]
         return [{"apiVersion": "v1", "kind": kind, **obj} for obj in objects]
 
-    def apply(self, manifest: str) -> bool:
+    def apply(self, manifest: str, field_manager: str = "") -> bool:
         """Apply all objects server-side. If any kind is unsupported, apply nothing and return False."""
         documents = [document for document in yaml.safe_load_all(manifest) if document]
         if any(document["kind"] not in _PATHS for document in documents):
             return False
+        query = _APPLY_QUERY.format(field_manager=field_manager or "kubectl")
         for document in documents:
             metadata = document["metadata"]
             namespace = metadata.get("namespace", "default")
             collection = _PATHS[document["kind"]].format(namespace=namespace)
-            self._request("PATCH", f"{collection}/{metadata['name']}?{_APPLY_QUERY}", document)
+            self._request("PATCH", f"{collection}/{metadata['name']}?{query}", document)
         return True
 
     def post(self, path: str, body: Any) -> Response:

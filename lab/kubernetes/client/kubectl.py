@@ -59,15 +59,16 @@ class Kubectl:
             return self.api.get(path)
         return self.call("get", "--raw", path, repeatable=True).stdout
 
-    def apply(self, manifest: str) -> None:
+    def apply(self, manifest: str, *, field_manager: str = "") -> None:
         """Apply a manifest server-side, which is idempotent."""
-        if self.api and self.api.apply(manifest):
+        if self.api and self.api.apply(manifest, field_manager):
             return
-        self.call("apply", "--server-side", "--force-conflicts", "-f", "-", stdin=manifest, repeatable=True)
+        flags = ("--server-side", "--force-conflicts", *_format_manager(field_manager))
+        self.call("apply", *flags, "-f", "-", stdin=manifest, repeatable=True)
 
-    def create(self, manifest: str, *, dry_run: bool = False, check: bool = True) -> Completed:
+    def create(self, manifest: str, *, dry_run: bool = False, check: bool = True, field_manager: str = "") -> Completed:
         """Create objects. A dry run passes through admission but stores nothing, so only it may run twice."""
-        args = ["create", "-f", "-"]
+        args = ["create", "-f", "-", *_format_manager(field_manager)]
         if dry_run:
             args.append("--dry-run=server")
         return self.call(*args, "-o", "name", stdin=manifest, check=check, repeatable=dry_run)
@@ -112,6 +113,10 @@ class Kubectl:
         args = ("-n", namespace, "--ignore-not-found", f"--grace-period={max(1, grace_s)}", "--wait=false")
         # --ignore-not-found makes a retry safe.
         self.call("delete", *pods, *args, repeatable=True)
+
+
+def _format_manager(field_manager: str) -> list[str]:
+    return [f"--field-manager={field_manager}"] if field_manager else []
 
 
 def _find_named(objects: Sequence[JSON], name: str) -> JSON | None:

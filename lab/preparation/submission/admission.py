@@ -8,6 +8,7 @@ from dataclasses import asdict, replace
 
 from lab.core.model import JSON
 from lab.experiment.cases import Case, OwnerRejection
+from lab.experiment.namespaces import set_namespace
 from lab.experiment.substitution.draft import Substituted
 from lab.experiment.substitution.records import format_record
 from lab.experiment.substitution.table import NO_SCHEDULER
@@ -19,17 +20,23 @@ from lab.manifest.workloads import list_containers
 from lab.nodes.host import Completed
 from lab.preparation.submission.dropped_fields import list_dropped
 from lab.preparation.submission.quota_usage import end_pods, read_usage
-from lab.stages.common.admissions.requests import ask_pod_security, format_rejection, move_pod, wait_for_namespace
+from lab.stages.common.admissions.requests import ask_pod_security, format_rejection, wait_for_namespace
 from lab.stages.common.collecting.context import SubstitutionError
 
 MAX_REPLICAS = 200
 
 
 def check(
-    kubectl: Kubectl, pod: Substituted, case: Case, save: Callable[[str], None], rejection: OwnerRejection | None = None
+    kubectl: Kubectl,
+    pod: Substituted,
+    case: Case,
+    save: Callable[[str], None],
+    rejection: OwnerRejection | None = None,
+    submit: Callable[[Substituted], tuple[Substituted, Completed]] | None = None,
 ) -> Completed:
     """Dry-run both pods, and save the responses. ``rejection`` is the verdict of this version on their workload.
 
+    ``submit`` replaces the dry run of the substituted pod. It returns the pod that it has sent, and the response.
     Return the rejection of the workload, else the response to the original pod, or raise SubstitutionError.
     """
     for obj in pod.required:
@@ -41,6 +48,9 @@ def check(
         original = owner
     else:
         original, replicas = _submit_original(kubectl, pod.original, case, None if rejection else case.owner)
+    substituted = None
+    if not original.exit_status:
+        pod, substituted = submit(pod) if submit else (pod, dry_run(kubectl, pod.pod))
     record: JSON = {
         "pod": name,
         **format_record(pod),
@@ -49,9 +59,7 @@ def check(
     }
     if owner:
         record["owner"] = asdict(owner)
-    substituted = None
-    if not original.exit_status:
-        substituted = dry_run(kubectl, pod.pod)
+    if substituted:
         record["substituted"] = asdict(substituted)
         record["dropped"] = list_dropped(pod.original["spec"], parse_object(original.stdout)["spec"])
     if replicas:
@@ -76,12 +84,13 @@ def _submit_original(kubectl: Kubectl, pod: JSON, case: Case, owner: JSON | None
     ``owner`` is the workload, if the API server has accepted it.
     """
     pod = add_revision(pod, owner)
-    if case.security_namespace and (refusal := ask_pod_security(kubectl, pod, case.security_namespace)):
+    is_elsewhere = case.security_namespace not in ("", pod["metadata"]["namespace"])
+    if is_elsewhere and (refusal := ask_pod_security(kubectl, pod, case.security_namespace)):
         return refusal, None
     # After an earlier stage has created its replicas, the pod would compete with them for the quota.
     is_first = bool(case.quota_namespace) and not _has_replicas(kubectl, pod, owner, case.quota_namespace)
     if is_first:
-        pod = move_pod(pod, case.quota_namespace)
+        pod = set_namespace(pod, case.quota_namespace)
     for template, claim in build_claims(pod, owner).items():
         response = dry_run(kubectl, claim, resource="persistentvolumeclaims")
         if response.exit_status:
@@ -158,10 +167,14 @@ def create_copies(kubectl: Kubectl, pod: JSON, names: Sequence[str]) -> JSON:
     return {"admitted": len(result.stdout.split()), "rejection": rejection}
 
 
-def dry_run(kubectl: Kubectl, obj: JSON, api: str = "/api/v1", resource: str = "pods") -> Completed:
+def dry_run(
+    kubectl: Kubectl, obj: JSON, api: str = "/api/v1", resource: str = "pods", *, field_manager: str = ""
+) -> Completed:
     """Return the API server's response to an object, which it does not store."""
     namespace = obj["metadata"]["namespace"]
     path = f"{api}/namespaces/{namespace}/{resource}?dryRun=All&fieldValidation=Strict"
+    if field_manager:
+        path += f"&fieldManager={field_manager}"
     return wait_for_namespace(lambda: kubectl.post(path, obj)).require_verdict()
 
 

@@ -4,20 +4,23 @@ from __future__ import annotations
 
 import itertools
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from dataclasses import replace
 from functools import partial
 from typing import Any
 
 from lab.experiment.model import Experiment
+from lab.experiment.render import render_pod
+from lab.experiment.substitution.draft import Substituted
 from lab.experiment.substitution.real_rows import NO_SERVICES, VOLUME_STATS
 from lab.kubernetes.client.responses import list_warnings
 from lab.nodes.host import Completed
 from lab.preparation.submission import admission, quota_trial
-from lab.stages.common.admissions import policies
+from lab.preparation.submission.substituted_pods import Exemption
+from lab.stages.common.admissions import assumptions
 from lab.stages.common.admissions.quota_records import QUOTAS_PREFIX
 from lab.stages.common.admissions.records import ADMISSION_PREFIX
-from lab.stages.common.collecting.context import PodGate, StageContext
+from lab.stages.common.collecting.context import PodGate, StageContext, Submission
 from lab.stages.common.pod_use import StagePods
 
 
@@ -26,7 +29,7 @@ class AdmissionGate(PodGate):
 
     def __init__(self, stage: StagePods, experiment: Experiment, records: dict[str, str]) -> None:
         self._records = records
-        self._policy_substitutions = policies.list_substitutions(stage, experiment)
+        self._policy_substitutions = assumptions.list_substitutions(stage, experiment)
         self._numbers = itertools.count(1)
         self._is_submitting = False
 
@@ -34,7 +37,7 @@ class AdmissionGate(PodGate):
     def submit(self, ctx: StageContext, new: Sequence[str], kept: Sequence[str] = ()) -> Iterator[Sequence[str]]:
         """After the outermost block, record the quotas that its pods were the first to meet, and try their rollouts."""
         for name in kept:
-            if name in self._records and ctx.experiment.merges_namespaces:
+            if name in self._records and ctx.experiment.places_pods:
                 self._save(ctx, name, self._records[name])
         ordered = quota_trial.sort_by_turn(new, ctx.experiment)
         if self._is_submitting:
@@ -51,11 +54,30 @@ class AdmissionGate(PodGate):
             record = quota_trial.try_namespace(ctx.kubectl, ctx.experiment, quota_namespace)
             ctx.save(f"{QUOTAS_PREFIX}{next(self._numbers):03}.json", record)
 
-    def admit(self, ctx: StageContext, name: str, changes: Mapping[str, Any]) -> Completed | None:
+    @contextmanager
+    def admit(self, ctx: StageContext, name: str, changes: Mapping[str, Any]) -> Iterator[Submission]:
         """Dry-run the original pod and the substituted one. A pod from a template has no original."""
+        manifest = ctx.experiment.render(name, **changes)
         pod = ctx.experiment.substitute(name, **changes)
         if pod is None:
-            return None
+            yield Submission(manifest=manifest)
+            return
+        if not ctx.experiment.places_pods:
+            # `lab try` keeps the user's policies out of the namespaces in which its pods run.
+            response = self._check(ctx, name, pod)
+            yield Submission(manifest=manifest, rejection=response if response.exit_status else None)
+            return
+        with ExitStack() as stack:
+            exemption = Exemption(ctx.kubectl, ctx.experiment, name, changes, stack)
+            response = self._check(ctx, name, pod, exemption)
+            yield Submission(
+                manifest=render_pod(exemption.repaired) if exemption.repaired else manifest,
+                rejection=response if response.exit_status else None,
+                field_manager=exemption.field_manager,
+                warnings=response.stderr if exemption.has_policies else None,
+            )
+
+    def _check(self, ctx: StageContext, name: str, pod: Substituted, exemption: Exemption | None = None) -> Completed:
         if ctx.experiment.uses_services and not ctx.cluster.has_services:
             pod = replace(pod, changes={**pod.changes, NO_SERVICES: []})
         if ctx.params.get(VOLUME_STATS.id):
@@ -63,10 +85,11 @@ class AdmissionGate(PodGate):
         pod = replace(pod, changes=pod.changes | self._policy_substitutions.get(name, {}))
         case = ctx.experiment.cases[name]
         rejection = case.rejections.get(ctx.cluster.cell.version) if case.rejections else None
-        response = admission.check(ctx.kubectl, pod, case, partial(self._save, ctx, name), rejection)
+        submit = exemption.submit if exemption else None
+        response = admission.check(ctx.kubectl, pod, case, partial(self._save, ctx, name), rejection, submit)
         for warning in list_warnings(response.stderr):
             ctx.progress(f"{name}: API server warning: {warning}")
-        return response if response.exit_status else None
+        return response
 
     def _save(self, ctx: StageContext, name: str, record: str) -> None:
         """The warnings beside a verdict derive from this record."""

@@ -8,6 +8,7 @@ from collections.abc import Sequence
 from lab.core.model import JSON, CommandError, ParseError, WaitTimeout
 from lab.experiment.cases import Case
 from lab.experiment.model import Experiment
+from lab.experiment.namespaces import set_namespace
 from lab.experiment.schema import NAMESPACE
 from lab.experiment.substitution.edited import IMAGE
 from lab.kubernetes.client.kubectl import Kubectl, parse_object
@@ -15,7 +16,7 @@ from lab.nodes.host import Deadline, wait_until
 from lab.preparation.submission import admission
 from lab.preparation.submission.quota_usage import RELEASE_S, read_usage, wait_for_release
 from lab.rules.rollout import compute_bounds
-from lab.stages.common.admissions.requests import format_rejection, list_quotas, move_pod
+from lab.stages.common.admissions.requests import format_rejection, list_quotas
 
 _ERRORS = (CommandError, ParseError, WaitTimeout)
 """These leave the question of a rollout open, but do not keep the pods from being measured."""
@@ -95,7 +96,7 @@ def _try_rollout(kubectl: Kubectl, experiment: Experiment, name: str, residents:
     surge = compute_bounds(spec["replicas"], spec["strategy"]).surge
     pod = experiment.substitute(name)
     if pod and surge and trial["existing"] == spec["replicas"]:
-        trial["surge"] = _try_surge(kubectl, move_pod(pod.original, case.quota_namespace), surge)
+        trial["surge"] = _try_surge(kubectl, set_namespace(pod.original, case.quota_namespace), surge)
     return trial
 
 

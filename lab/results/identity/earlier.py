@@ -16,12 +16,11 @@ from lab.core.model import JSON, Stamp, sha256_text
 from lab.experiment.cases import HELPERS
 from lab.experiment.legacy import restore_pods
 from lab.experiment.model import Experiment
-from lab.experiment.reach import SYSTEM_PREFIX
 from lab.experiment.substitution.table import NODE
 from lab.manifest.numbers import convert_numerals
 from lab.manifest.pods import build_from_template, build_pod
 from lab.manifest.workloads import Workload
-from lab.results.identity import recorded
+from lab.results.identity import moved_objects, recorded
 from lab.results.identity.revisions import FIRST_WITH_WRITTEN_LOADS, SOURCES, find_revision, may_have_same_sources
 from lab.results.store import Attempt
 from lab.stages import by_name
@@ -41,12 +40,6 @@ FIRST_WITH_SAME_RENDERING = 13
 """The first revision of the lab's measuring method that renders pods as the current one does.
 
 Earlier revisions omitted a DaemonSet's tolerations, and ignored a Namespace's Pod Security labels.
-"""
-FIRST_WITH_COPIES = 14
-"""The first revision of the lab's measuring method that copies objects out of ``kube-*`` namespaces.
-
-For example, a pod's manifest names ``kube-system``, but the lab moves the pod to another namespace. The pod then needs
-a copy of its ConfigMap there.
 """
 
 
@@ -88,10 +81,6 @@ def _restore_rendering(experiment: Experiment, revision: int) -> Experiment:
 
     If nothing differs, the same object is returned, because rendering again is slow.
     """
-    if revision < FIRST_WITH_COPIES and any(
-        case.written_namespace.startswith(SYSTEM_PREFIX) for case in experiment.cases.values()
-    ):
-        experiment = replace(experiment, leaves_objects_behind=True)
     if revision >= FIRST_WITH_SAME_RENDERING:
         return experiment
     if experiment.secured_namespaces:
@@ -113,16 +102,17 @@ def _predates_written_loads(attempt: Attempt) -> bool:
     return attempt.stage == "cpu" and find_revision(attempt) < FIRST_WITH_WRITTEN_LOADS
 
 
-def complete_stamp(attempt: Attempt, current: Mapping[str, Any]) -> Stamp:
+def complete_stamp(attempt: Attempt, current: Mapping[str, Any], experiment: Experiment) -> Stamp:
     """Return the recorded inputs of a stored measurement, completed for comparison with new measurements.
 
     New cpu measurements record that the user has set the competing pod's number of busy processes. Old ones did not,
     which would look like an edit. So an old cpu measurement gets that entry if ``current``, the experiment's present
-    inputs, has it.
+    inputs, has it. The same holds for the namespaces of a stage's pods and objects.
     """
+    completed = moved_objects.update_inputs(attempt, current, experiment)
     if _predates_written_loads(attempt) and loads.WRITTEN_NEIGHBOUR in current:
-        return Stamp(inputs={**attempt.stamp.inputs, loads.WRITTEN_NEIGHBOUR: current[loads.WRITTEN_NEIGHBOUR]})
-    return attempt.stamp
+        completed[loads.WRITTEN_NEIGHBOUR] = current[loads.WRITTEN_NEIGHBOUR]
+    return Stamp(inputs={**attempt.stamp.inputs, **completed}) if completed else attempt.stamp
 
 
 def _update_replaced_loads(

@@ -42,6 +42,8 @@ FIRST_WITH_STEADY_FILES = 10
 
 The wait applies to pods that write files, whose working set keeps growing for a while.
 """
+FIRST_WITH_OWN_NAMESPACES = 15
+"""The first revision of the lab's measuring method that creates a pod in the namespace that its manifest names."""
 EVICTION_STAGES = ("eviction", "eviction-priority")
 FILE_LOADS = ("dd of=/file ", "echo lab-write done")
 """Substrings that identify the command of a container that writes files.
@@ -194,7 +196,7 @@ def _had_foreign_policy(attempt: Attempt, experiment: Experiment) -> bool:
     namespaces, so this function reads them from the current manifests. If those have been edited since, it cannot tell,
     and returns False.
     """
-    if not experiment.merges_namespaces or not may_have_same_sources(attempt, experiment):
+    if not experiment.places_pods or not may_have_same_sources(attempt, experiment):
         return False
     return surroundings.has_foreign_policy(attempt, experiment)
 
@@ -482,8 +484,14 @@ CHANGES = (
         before="a step waited until its deadline for an ended container, or for resources that no status reports",
         affects=_waited_in_vain,
     ),
+    RevisionChange(
+        revision=FIRST_WITH_OWN_NAMESPACES,
+        name="placement",
+        before="pods and objects ran in the namespace lab, whichever they named",
+        affects=surroundings.depends_on_namespaces,
+    ),
 )
-CURRENT = 14
+CURRENT = 15
 
 
 def find_revision(attempt: Attempt) -> int:

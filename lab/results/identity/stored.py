@@ -92,7 +92,7 @@ def _identify_alone(attempt: Attempt, folder: Path, error: str) -> Identity:
 def _identify_with_files(attempt: Attempt, experiment: Experiment) -> Identity:
     experiment = _restore_path(attempt, experiment)
     current = _hash_today(attempt, experiment)
-    identity = _identify_stamp(attempt, earlier.complete_stamp(attempt, current), experiment)
+    identity = _identify_stamp(attempt, earlier.complete_stamp(attempt, current, experiment), experiment)
     manifests = {}
     for name, digest in current.items():
         if name.removeprefix("manifest/") in experiment.cases:

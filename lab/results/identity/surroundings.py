@@ -9,12 +9,13 @@ from lab.claims.judge import PROBLEM
 from lab.core.model import JSON
 from lab.experiment import dry_runs
 from lab.experiment.model import Experiment
-from lab.experiment.reach import get_written_namespace
+from lab.experiment.namespaces import get_written_namespace
 from lab.manifest.workloads import get_mapping, list_mappings
 from lab.results.identity import recorded
 from lab.results.store import Attempt
 from lab.stages import by_name
-from lab.stages.common.admissions import helper_pods, policies
+from lab.stages.common.admissions import placement, residents
+from lab.stages.common.admissions.exemptions import HELPER_PODS
 from lab.stages.common.admissions.quota_records import EXCEEDED
 from lab.stages.common.admissions.records import ADMISSION_PREFIX
 
@@ -30,7 +31,17 @@ def has_foreign_policy(attempt: Attempt, experiment: Experiment) -> bool:
     ``team-b`` too. The caller must check that ``attempt`` is from such a release.
     """
     stage = by_name[attempt.stage]
-    return bool(policies.find_policy_moves(stage, experiment) or policies.explain_conflict(stage, experiment))
+    policies = [obj for obj in residents.list_objects(stage, experiment) if obj.is_policy and obj.written]
+    if not policies:
+        return False
+    pods = residents.list_pods(stage, experiment)
+    namespaces = {resident.written for resident in (*policies, *pods)} - {""}
+    return len(namespaces) > 1 or not pods or policies[0].is_system
+
+
+def depends_on_namespaces(attempt: Attempt, experiment: Experiment) -> bool:
+    """Return whether a measurement can differ because old releases of the lab ran all its pods in one namespace."""
+    return placement.depends_on_namespaces(by_name[attempt.stage], experiment)
 
 
 def left_object_behind(attempt: Attempt, experiment: Experiment) -> bool:
@@ -39,8 +50,11 @@ def left_object_behind(attempt: Attempt, experiment: Experiment) -> bool:
     For example, a pod and its ConfigMap are written for ``kube-system``. The lab runs the pod in another namespace, and
     old releases did not copy the ConfigMap there. The caller must check that ``attempt`` is from such a release.
     """
-    copies = policies.find_copies(by_name[attempt.stage], experiment)
-    return any(f"manifest/{obj.case}" in attempt.stamp.inputs for obj in copies)
+    stage = by_name[attempt.stage]
+    objects = [obj for obj in residents.list_objects(stage, experiment) if obj.is_system]
+    pods = [pod for pod in residents.list_pods(stage, experiment) if not pod.is_templated] if objects else []
+    needed = [obj for obj in objects for pod in pods if pod.written == obj.written and pod.refers_to(obj)]
+    return any(f"manifest/{obj.case}" in attempt.stamp.inputs for obj in needed)
 
 
 def ran_daemon_set(attempt: Attempt, experiment: Experiment) -> bool:
@@ -69,7 +83,7 @@ def had_policy_on_helper(attempt: Attempt, experiment: Experiment) -> bool:
     A pod counts as broken if it could not start. ``neighbour``, the pod that competes for CPU, also counts as broken if
     a LimitRange gave it a CPU limit.
     """
-    if any(name in helper_pods.NAMES for name in recorded.read_text(attempt, UNSTARTABLE).split()):
+    if any(name in HELPER_PODS for name in recorded.read_text(attempt, UNSTARTABLE).split()):
         return True
     neighbour = _find_defaulted(attempt).get("neighbour")
     return neighbour is not None and "cpu" in neighbour["spec"]["containers"][0]["resources"].get("limits", ())

@@ -16,7 +16,7 @@ from lab.core.model import Cell, Raw, Stamp, sha256_text
 from lab.core.node_scripts import hash_scripts
 from lab.experiment.model import Experiment
 from lab.experiment.schema import NodeSettings
-from lab.stages.common.admissions import policies
+from lab.stages.common.admissions import placement
 from lab.stages.common.other_work.contention import MAX_OTHER_WORK
 from lab.stages.common.pod_use import StagePods
 from lab.stages.common.values.declarations import Record, Value
@@ -221,11 +221,9 @@ class Stage(StagePods, Generic[ObservationT]):
         return inputs
 
     def _hash_loaded_files(self, experiment: Experiment) -> dict[str, Any]:
-        moves = policies.find_moves(self, experiment)
-        manifests = {
-            name: text + policies.format_moves(name, moves) for name, text in self.manifests(experiment).items()
-        }
+        manifests = self.manifests(experiment)
         inputs: dict[str, Any] = {f"manifest/{name}": sha256_text(text) for name, text in manifests.items()}
+        inputs |= placement.hash_namespaces(self, experiment)
         inputs |= self.list_settings(experiment)
         inputs |= {f"kubelet/{name}": value for name, value in experiment.kubelet.items()}
         inputs |= {f"hugepages/{size}": count for size, count in experiment.node.hugepages.items()}

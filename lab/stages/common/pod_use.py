@@ -69,7 +69,7 @@ class PodUse:
     pod_list: str = "stages.{stage}.pods"
     """The key of cases.toml that lists the stage's pods, for messages. ``{stage}`` stands for the stage's name."""
     namespace: str = ""
-    """The namespace in which the stage creates all pods, such as ``lab-quota``. If empty, each pod keeps its own."""
+    """The namespace that takes the place of ``lab`` in this stage, such as ``lab-quota``."""
     override: Callable[[Experiment, str], Mapping[str, Any]] = lambda experiment, name: {}
     """Returns the settings of cases.toml that the stage overrides for the named pod.
 
@@ -78,7 +78,7 @@ class PodUse:
     needs_running_pods: bool = False
     """Whether the stage can measure only pods that are running, as the cpu stage does.
 
-    If so, cases.toml may not leave a pod unscheduled, or put it in a namespace other than ``lab``.
+    If so, cases.toml may not leave a pod unscheduled.
     """
     describe_unmet: Callable[[Experiment], list[str]] = lambda experiment: []
     """Returns warnings about settings of the experiment that this stage may defeat.
@@ -104,8 +104,8 @@ class PodUse:
     read_containers: Callable[[Raw], Collection[str]] = lambda raw: ()
     """Returns the names of all containers in a stored measurement, such as ``web/app`` for container app in pod web.
 
-    Outside the lab's namespace, a name starts with the namespace, as in ``kube-system/dns/app``. The result list
-    ``killed_containers`` uses the same names.
+    If cases.toml gives the pod a namespace, a name starts with the namespace, as in ``kube-system/dns/app``. The
+    result list ``killed_containers`` uses the same names.
     """
     read_absences: Callable[[Raw, Any], Absences] = lambda raw, observation: {}
     """Returns the pods that did not run during each step of a stored measurement, with the reasons.

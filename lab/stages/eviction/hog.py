@@ -9,7 +9,6 @@ from dataclasses import asdict
 from typing import NoReturn
 
 from lab.core.model import NodeError, ParseError, WaitTimeout
-from lab.experiment.schema import NAMESPACE
 from lab.kubernetes.client.kubectl import parse_object
 from lab.kubernetes.contract import KUBELET_URL
 from lab.kubernetes.kubelet import pressure
@@ -36,7 +35,7 @@ def press(
     target_mib = _choose_target_mib(ctx, threshold, number)
     cursor = ctx.get_journal_cursor()
     args = [f"url={KUBELET_URL}", f"folder={ctx.cluster.credentials_folder}"]
-    evictable = {name: pod.uid for name, pod in started.items() if f"{NAMESPACE}/{name}" not in critical}
+    evictable = {name: pod.uid for name, pod in started.items() if ctx.experiment.qualify(name) not in critical}
     floor_mib = min(ctx.params["floor_mib"], target_mib // 2)
     # The memory of an evicted pod can end the pressure for a moment, which restarts the grace period.
     deadline_s = ctx.params["deadline_s"] + len(evictable) * (threshold.grace_s + threshold.pod_grace_s)

@@ -13,10 +13,11 @@ from typing import Any
 
 from lab.core.formatting import MIB
 from lab.core.model import Missing, Raw, UsageError
+from lab.experiment.namespaces import SECOND_SHELTER, SYSTEM
 from lab.experiment.schema import NAMESPACE
 from lab.observe.kubelet_log import EvictionEvent, parse_events
 from lab.observe.lines import Record, filter_by_kind, parse_records
-from lab.observe.pods import find_critical_pods, parse_lab_pods
+from lab.observe.pods import ListedPod, find_critical_pods, parse_lab_pods
 from lab.rules import ranking
 from lab.rules.defaults import parse_resource_list, read_pod
 from lab.rules.pods import compute_eviction_request
@@ -40,19 +41,20 @@ DRIFT_MIB = 12
 After a larger change, the lab draws no conclusion about how the kubelet ranks pods, because it no longer knows the
 pod's size.
 """
-CRITICAL_POD = "kube-system/critical"
+CRITICAL_PODS = (f"{SYSTEM}/critical", f"{SECOND_SHELTER}/critical")
 KERNEL_OOM = re.compile(r"invoked oom-killer|Out of memory: Killed process|oom-kill:|Memory cgroup out of memory")
 
 
-def shorten_names(cases: Sequence[str]) -> dict[str, str]:
+def shorten_names(cases: Sequence[str], pods: Mapping[str, ListedPod] = {}) -> dict[str, str]:
     """Map each pod's ``namespace/name`` to a short name, which lacks the prefix that all pod names in ``cases`` share.
 
-    For example, the short names of ``evict-a`` and ``evict-b`` are ``a`` and ``b``.
+    For example, the short names of ``evict-a`` and ``evict-b`` are ``a`` and ``b``. The namespaces are those of
+    the stored ``pods``, and otherwise ``lab``.
     """
     length = 0
     if len(cases) > 1:
         length = _find_common_prefix(cases).rfind("-") + 1
-    return {f"{NAMESPACE}/{case}": case[length:] for case in cases}
+    return {f"{pods[case].namespace if case in pods else NAMESPACE}/{case}": case[length:] for case in cases}
 
 
 def _find_common_prefix(names: Sequence[str]) -> str:
@@ -70,8 +72,8 @@ def parse_ranked_pods(working_sets: str, pod_list: str, cases: Sequence[str]) ->
     """
     polls = filter_by_kind(parse_records(working_sets, "working-set", 2), "poll")
     usage_bytes = polls[-1]["summary"]["pods"]
-    short_names = shorten_names(cases)
     pods = parse_lab_pods(pod_list)
+    short_names = shorten_names(cases, pods)
     classes = {name: pod.status.qos_class for name, pod in pods.items() if pod.status.qos_class}
     if absent := sorted(set(cases) - set(classes)):
         raise Missing(f"the pod list does not have {', '.join(absent)}")
@@ -79,7 +81,7 @@ def parse_ranked_pods(working_sets: str, pod_list: str, cases: Sequence[str]) ->
     for name, qos in classes.items():
         if name not in cases:
             continue
-        full_name = f"{NAMESPACE}/{name}"
+        full_name = f"{pods[name].namespace}/{name}"
         pod = RankedPod(
             name=short_names[full_name],
             qos=qos,
@@ -165,7 +167,7 @@ def parse_repetition(raw: Raw, number: int, cases: Sequence[str]) -> Repetition:
     # The legacy version 2 differs only in how the hog allocates memory.
     hog = parse_records(texts["hog.jsonl"], "hog", 3, or_version=2)
     ranked = parse_ranked_pods(texts["working-sets.jsonl"], texts["pods-before.json"], cases)
-    names = shorten_names(cases)
+    names = shorten_names(cases, parse_lab_pods(texts["pods-before.json"]))
     events, slow = resolve_slow_kills(parse_events(texts["kubelet.log"]), names)
     start = _find_start(hog)
     critical = find_critical_pods(texts["pods-before.json"])
@@ -510,7 +512,7 @@ def _judge_critical_pods(
     for pods in rankings:
         remaining.append([pod for pod in pods if pod not in ignored])
     critical_last = _are_critical_last(remaining, critical)
-    foreign = _list_other_pods(rankings, [*names, CRITICAL_POD])
+    foreign = _list_other_pods(rankings, [*names, *CRITICAL_PODS])
     if critical_last is False and foreign:
         # The kubelet ranks a pod without statistics first, whatever its priority.
         problems.append(f"the rankings include pods that the lab did not create: {', '.join(foreign)}")

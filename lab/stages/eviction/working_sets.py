@@ -6,10 +6,9 @@ import itertools
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 
-from lab.core.formatting import MIB
+from lab.core.formatting import MIB, group_pairs
 from lab.core.model import NodeError, ParseError, WaitTimeout
 from lab.experiment.cases import Case
-from lab.experiment.schema import NAMESPACE
 from lab.kubernetes.client.status import read_status
 from lab.kubernetes.contract import KUBELET_URL
 from lab.nodes.host import Deadline
@@ -63,7 +62,7 @@ def _wait_steady(ctx: StageContext, pods: Mapping[str, RunningPod], sizes_mib: M
     def probe() -> tuple[bool, str]:
         text = _wait_allocated(ctx, pods, sizes_mib, number, f"{number}-settling-{next(rounds)}.jsonl")
         last = filter_by_kind(parse_records(text, "working-set", 2), "poll")[-1]
-        sizes = {name: last["summary"]["pods"][f"{NAMESPACE}/{name}"] for name in pods}
+        sizes = {name: last["summary"]["pods"][ctx.experiment.qualify(name)] for name in pods}
         growing = [name for name in pods if not previous or sizes[name] > previous[name] + tolerance_bytes]
         previous.update(sizes)
         return not growing, f"still growing: {', '.join(growing)}"
@@ -74,7 +73,25 @@ def _wait_steady(ctx: StageContext, pods: Mapping[str, RunningPod], sizes_mib: M
 def _wait_allocated(
     ctx: StageContext, pods: Mapping[str, RunningPod], sizes_mib: Mapping[str, int], number: int, file: str
 ) -> str:
-    """Wait until every pod's working set has reached its size in ``sizes_mib``. Return the output of working_set.py."""
+    """Wait until every pod's working set has reached its size in ``sizes_mib``. Return the output of working_set.py.
+
+    That script waits for the pods of one namespace, but prints the statistics of all. Its last output becomes ``file``.
+    """
+    by_namespace = group_pairs((ctx.experiment.cases[name].namespace, name) for name in pods)
+    for position, (namespace, names) in enumerate(by_namespace.items(), start=1):
+        own_file = file if position == len(by_namespace) else file.replace(".jsonl", f"-{namespace}.jsonl")
+        text = _wait_in_namespace(ctx, namespace, {name: pods[name] for name in names}, sizes_mib, number, own_file)
+    return text
+
+
+def _wait_in_namespace(
+    ctx: StageContext,
+    namespace: str,
+    pods: Mapping[str, RunningPod],
+    sizes_mib: Mapping[str, int],
+    number: int,
+    file: str,
+) -> str:
     limit_s = float(ctx.params["working_set_deadline_s"])
     extra_mib = max(_compute_extra_mib(ctx.experiment.cases[name]) for name in pods)
     # Adding this to both the sizes and the tolerance raises only the upper bound.
@@ -85,7 +102,7 @@ def _wait_allocated(
         f"folder={ctx.cluster.credentials_folder}",
         f"deadline_s={limit_s:g}",
         f"tolerance={tolerance_bytes}",
-        f"namespace={NAMESPACE}",
+        f"namespace={namespace}",
     ]
     for name, pod in pods.items():
         args.append(f"{name}={pod.uid}:{sizes_mib[name] * MIB + shift_bytes}")
@@ -98,7 +115,7 @@ def _wait_allocated(
         raise NodeError(f"repetition {number}: {problem}") from error
     if gone := records[-1]["gone"]:
         raise NodeError(f"repetition {number}, before the hog started: {_explain_stopped(ctx, gone)}")
-    state = _describe_sizes(records, sizes_mib)
+    state = _describe_sizes(records, namespace, sizes_mib)
     raise WaitTimeout(f"repetition {number}: timed out after {limit_s:g} s waiting for working sets: {state}")
 
 
@@ -124,13 +141,13 @@ def _explain_stopped(ctx: StageContext, names: Sequence[str]) -> str:
     return describe_failures(reasons)
 
 
-def _describe_sizes(records: Sequence[Record], sizes_mib: Mapping[str, int]) -> str:
+def _describe_sizes(records: Sequence[Record], namespace: str, sizes_mib: Mapping[str, int]) -> str:
     summary = filter_by_kind(records, "poll")[-1]["summary"]
     if "error" in summary:
         return f"the kubelet's statistics are unreadable: {summary['error']}"
     states = {}
     for name in records[-1]["off"]:
-        size_bytes = summary["pods"].get(f"{NAMESPACE}/{name}")
+        size_bytes = summary["pods"].get(f"{namespace}/{name}")
         if size_bytes is None:
             states[name] = "has no statistics"
         else:

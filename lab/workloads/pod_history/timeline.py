@@ -203,6 +203,11 @@ class Timeline:
         self.events += ordered
         return tuple(ordered)
 
+    def name_pod(self, logged: str) -> str:
+        """Return what events call a pod of the kubelet's log: ``web`` for ``shop/web`` if it is the experiment's."""
+        name = strip_namespace(logged)
+        return self._names.get(self._uids.get(name, ""), name)
+
     def _follow_readiness(self, pod: ListedPod) -> Sequence[bool]:
         values = self._readiness.setdefault(pod.uid, [False])
         is_ready = bool(pod.status.is_ready)
@@ -586,7 +591,7 @@ def _infer_probe_kills(pod: ListedPod, items: Sequence[ApiEvent]) -> Iterator[Ca
 
 
 def strip_namespace(pod: str) -> str:
-    """Return the name in ``namespace/name`` for the pods of the experiment."""
+    """Return the name in ``namespace/name`` for the pods in the namespace ``lab``."""
     return pod.removeprefix("lab/")
 
 

@@ -4,22 +4,23 @@ from __future__ import annotations
 
 import json
 from collections.abc import Sequence
+from contextlib import nullcontext
 from functools import partial
 from typing import Any
 
+from lab.core.formatting import group_pairs
 from lab.core.model import WaitTimeout
 from lab.experiment.schema import NAMESPACE, Resize, Step, to_tuple
 from lab.experiment.substitution.table import NODE
 from lab.kubernetes.client.status import ABSENT, Status, read_status
-from lab.nodes.host import Command, Completed, Deadline, put_texts
-from lab.stages import by_name
-from lab.stages.common.admissions import policies
+from lab.nodes.host import Command, Deadline, put_texts
+from lab.stages.common.admissions.namespace_labels import lift_pod_security
 from lab.stages.common.admissions.records import STATIC_PREFIX, format_static_pod
 from lab.stages.common.admissions.requests import wait_for_namespace
 from lab.stages.common.collecting.context import StageContext, poll
-from lab.workloads.steps import hog
+from lab.workloads.steps import hog, objects
 from lab.workloads.steps.answers import ActionResult, combine_responses
-from lab.workloads.steps.commands import run_command, send_patch
+from lab.workloads.steps.commands import change_pod, run_command, send_patch
 from lab.workloads.steps.components import list_restarts, restart_components
 
 MIRROR_POD_S = 60.0
@@ -48,7 +49,7 @@ def execute(ctx: StageContext, step: Step) -> tuple[ActionResult, StageContext]:
 
 
 def _apply(ctx: StageContext, names: Sequence[str]) -> ActionResult:
-    completed = []
+    completed = objects.apply_namespaces(ctx, names)
     for name in names:
         if ctx.experiment.cases[name].static:
             _start_static_pod(ctx, name)
@@ -56,16 +57,10 @@ def _apply(ctx: StageContext, names: Sequence[str]) -> ActionResult:
             create = partial(ctx.create_pod, name)
             completed.append(wait_for_namespace(create))
         else:
-            completed.append(_send_manifest(ctx, name, "apply", "--server-side", "--force-conflicts"))
+            completed += objects.apply_others(ctx, name)
             # A later pod of the same step must be subject to the policy.
             ctx.wait_for_policies([name])
     return combine_responses(completed)
-
-
-def _send_manifest(ctx: StageContext, name: str, *args: str) -> Completed:
-    copies = policies.find_copies(by_name["steps"], ctx.experiment)
-    manifest = policies.apply_moves(name, ctx.experiment.render(name), copies)
-    return ctx.kubectl.call(*args, "-f", "-", stdin=manifest, check=False)
 
 
 def _locate_manifest(ctx: StageContext, name: str) -> str:
@@ -81,13 +76,23 @@ def record_static_pods(ctx: StageContext) -> None:
 
 
 def _start_static_pod(ctx: StageContext, name: str) -> None:
-    """Write the manifest and wait for the mirror pod, through which snapshots find the pod."""
+    """Start a static pod. Pod Security does not judge that, but could refuse the mirror pod that snapshots need."""
+    namespace = ctx.experiment.cases[name].namespace
+    with (
+        ctx.judge_as_in_lab(name),
+        nullcontext() if namespace == NAMESPACE else lift_pod_security(ctx.kubectl, namespace),
+    ):
+        _write_static_pod(ctx, name, namespace)
+
+
+def _write_static_pod(ctx: StageContext, name: str, namespace: str) -> None:
+    """Write the manifest and wait for the mirror pod."""
     path = _locate_manifest(ctx, name)
     manifest = ctx.experiment.render(name)
     put_texts(ctx.host, {path: (manifest, 0o600)})
 
     def read_mirror() -> Status:
-        return read_status(ctx.list_pods().get(f"{name}-{NODE}"))
+        return read_status(ctx.list_pods(namespace).get(f"{name}-{NODE}"))
 
     def probe() -> tuple[bool, str]:
         status = read_mirror()
@@ -107,23 +112,26 @@ def _delete(ctx: StageContext, names: Sequence[str], *, until_gone: bool) -> Act
     pods = [name for name in names if name in ctx.experiment.pods and name not in static]
     for name in static:
         ctx.host.run(Command(argv=("rm", "-f", _locate_manifest(ctx, name)), repeatable=True))
-    by_grace_s: dict[int, list[str]] = {}
+    groups: dict[tuple[int, str], list[str]] = {}
     for name in pods:
         grace_s = ctx.experiment.render_spec(name).get("terminationGracePeriodSeconds", 30)
-        by_grace_s.setdefault(grace_s, []).append(name)
-    for grace_s in sorted(by_grace_s):
-        ctx.kubectl.request_deletion(NAMESPACE, by_grace_s[grace_s], grace_s)
+        groups.setdefault((grace_s, ctx.experiment.cases[name].namespace), []).append(name)
+    for (grace_s, namespace), group in sorted(groups.items()):
+        ctx.kubectl.request_deletion(namespace, group, grace_s)
     if until_gone:
-        mirrors = [f"{name}-{NODE}" for name in static]
-        ctx.wait_deleted([*pods, *mirrors], grace_s=max(by_grace_s, default=0))
-    objects = [name for name in names if name not in ctx.experiment.pods]
-    completed = [_send_manifest(ctx, name, "delete", "--ignore-not-found") for name in objects]
-    ctx.wait_for_policies(objects)
+        longest_s = max((grace_s for grace_s, _ in groups), default=0)
+        listed = [(ctx.experiment.cases[name].namespace, ctx.experiment.name_pod(name)) for name in (*pods, *static)]
+        for namespace, group in (group_pairs(listed) or {NAMESPACE: []}).items():
+            ctx.wait_deleted(group, namespace, grace_s=longest_s)
+    others = [name for name in names if name not in ctx.experiment.pods]
+    completed = [objects.delete(ctx, name, until_gone=until_gone) for name in others]
+    ctx.wait_for_policies(others)
     return combine_responses(completed)
 
 
 def _resize(ctx: StageContext, resize: Resize) -> ActionResult:
-    pod = ctx.kubectl.get("pod", resize.pod, "-n", NAMESPACE)
+    namespace = ctx.experiment.cases[resize.pod].namespace
+    pod = ctx.kubectl.get("pod", resize.pod, "-n", namespace)
     resources = {}
     if resize.requests is not None:
         resources["requests"] = resize.requests
@@ -135,6 +143,6 @@ def _resize(ctx: StageContext, resize: Resize) -> ActionResult:
         name = resize.container or containers[0]
         key = "containers" if name in containers else "initContainers"
         spec = {key: [{"name": name, "resources": resources}]}
-    args = ("patch", "pod", resize.pod, "-n", NAMESPACE, "--subresource", "resize")
-    response = ctx.kubectl.call(*args, "--patch", json.dumps({"spec": spec}), check=False)
-    return combine_responses([response])
+    args = ("patch", "pod", resize.pod, "-n", namespace, "--subresource", "resize")
+    send = partial(ctx.kubectl.call, *args, "--patch", json.dumps({"spec": spec}), check=False)
+    return combine_responses([change_pod(ctx, resize.pod, "resize", send)])

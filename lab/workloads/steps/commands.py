@@ -4,15 +4,17 @@ from __future__ import annotations
 
 import json
 import re
+from collections.abc import Callable
 from dataclasses import replace
+from functools import partial
 
 from lab.core.model import CommandError, WaitTimeout
-from lab.experiment.schema import NAMESPACE, Exec, Patch
+from lab.experiment.schema import Exec, Patch
 from lab.nodes.host import Command, Completed
 from lab.preparation.masks.secrets import find_patched_secret
-from lab.stages import by_name
-from lab.stages.common.admissions import policies
+from lab.preparation.submission.substituted_pods import send_change
 from lab.stages.common.collecting.context import StageContext
+from lab.workloads.steps import objects
 from lab.workloads.steps.answers import ActionResult, join_output
 
 COMMAND_EXIT = re.compile(r"command terminated with exit code (\d+)\n?\Z")
@@ -43,7 +45,13 @@ def run_command(ctx: StageContext, action: Exec, timeout_s: float) -> ActionResu
             result = ctx.host.run(Command(argv=argv, timeout_s=timeout_s, check=False))
             return ActionResult(command=result)
         container = action.container or ctx.experiment.cases[action.pod].containers[0]
-        target = (ctx.experiment.name_pod(action.pod), "-n", NAMESPACE, "-c", container)
+        target = (
+            ctx.experiment.name_pod(action.pod),
+            "-n",
+            ctx.experiment.cases[action.pod].namespace,
+            "-c",
+            container,
+        )
         result = ctx.kubectl.call("exec", *target, "--", *argv, timeout_s=timeout_s, check=False)
         return _read_exec(result)
     except WaitTimeout as error:
@@ -66,25 +74,33 @@ def _read_exec(result: Completed) -> ActionResult:
 
 
 def send_patch(ctx: StageContext, patch: Patch) -> ActionResult:
-    """Patch a pod or another object. Raise CommandError if the API server did not answer.
-
-    If the object is the lab's copy of one in ``kube-*``, the original gets the same patch.
-    """
+    """Patch a pod, or each copy of another object. Raise CommandError if the API server did not answer."""
     if patch.pod:
-        return _patch_object(ctx, patch, f"pod/{ctx.experiment.name_pod(patch.pod)}", NAMESPACE)
-    target = str(patch.object)
-    answer = _patch_object(ctx, patch, target, NAMESPACE)
-    copied = policies.find_copies(by_name["steps"], ctx.experiment)
-    # kubectl has many spellings of a kind. For another kind of the same name, it finds no original.
-    originals = {obj.actual for obj in copied if target.endswith(f"/{obj.name}")}
-    if answer.exit == 0:
-        for namespace in originals:
-            _patch_object(ctx, patch, target, namespace)
-    return answer
+        target = f"pod/{ctx.experiment.name_pod(patch.pod)}"
+        send = partial(_patch_object, ctx, patch, target, ctx.experiment.cases[patch.pod].namespace)
+        results = [change_pod(ctx, patch.pod, patch.subresource, send)]
+    else:
+        target = str(patch.object)
+        results = [_patch_object(ctx, patch, target, namespace) for namespace in objects.locate(ctx, target)]
+    result = next((result for result in results if result.exit_status), results[0])
+    return ActionResult(exit=result.exit_status, text=join_output(result))
 
 
-def _patch_object(ctx: StageContext, patch: Patch, target: str, namespace: str) -> ActionResult:
-    args = ["patch", target, "-n", namespace, "--type", patch.type]
+def change_pod(ctx: StageContext, name: str, subresource: str | None, send: Callable[..., Completed]) -> Completed:
+    """Send a change of a pod, so that the user's policies judge that change and not the lab's edits of the pod.
+
+    ``send`` takes further flags for kubectl.
+    """
+    pod = ctx.experiment.substitute(name)
+    target = (f"pod/{ctx.experiment.name_pod(name)}", "-n", ctx.experiment.cases[name].namespace)
+    flags = (f"--subresource={subresource or ''}", "--dry-run=server", "--patch", "{}")
+    probe = partial(ctx.kubectl.call, "patch", *target, *flags, check=False, repeatable=True)
+    with ctx.judge_as_in_lab(name):
+        return send_change(ctx.kubectl, pod, send, probe) if pod else send()
+
+
+def _patch_object(ctx: StageContext, patch: Patch, target: str, namespace: str, *flags: str) -> Completed:
+    args = ["patch", target, "-n", namespace, "--type", patch.type, *flags]
     if patch.subresource:
         args += ["--subresource", patch.subresource]
     body = json.dumps(patch.read_body())
@@ -95,4 +111,4 @@ def _patch_object(ctx: StageContext, patch: Patch, target: str, namespace: str) 
         result = ctx.kubectl.call(*args, "--patch", body, check=False)
     if result.exit_status != 0 and not PATCH_REFUSAL.search(result.stderr):
         raise CommandError(f"kubectl patch failed: {join_output(result)}")
-    return ActionResult(exit=result.exit_status, text=join_output(result))
+    return result

@@ -7,7 +7,7 @@ from itertools import takewhile
 
 from lab.core.formatting import MIB
 from lab.experiment.model import Experiment
-from lab.experiment.schema import NAMESPACE, Press, Step
+from lab.experiment.schema import Press, Step
 from lab.kubernetes.client.status import read_status
 from lab.kubernetes.contract import KUBELET_URL, PROJECT_FOLDER
 from lab.nodes.host import Command, Deadline
@@ -98,7 +98,7 @@ def _wait_for_statistics(ctx: StageContext) -> None:
         usage_bytes = json.loads(summary).get("pods", {})
         lagging = []
         for name in ctx.experiment.pods:
-            reported_bytes = usage_bytes.get(f"{NAMESPACE}/{name}") or 0
+            reported_bytes = usage_bytes.get(ctx.experiment.qualify(name)) or 0
             reported_mib = reported_bytes // MIB
             expected_mib = ctx.experiment.cases[name].allocated_mib
             if read_status(pods.get(name)).is_running and reported_mib < expected_mib:

@@ -22,7 +22,7 @@ from lab.observe.starvation import Starvation, Waits, to_unknown_part
 from lab.rules.cgroups import WEIGHT
 from lab.rules.quantities import parse_quantity
 from lab.workloads.pod_history import container_logs
-from lab.workloads.pod_history.timeline import Event, Evidence, File, Kind, Timeline, strip_namespace
+from lab.workloads.pod_history.timeline import Event, Evidence, File, Kind, Timeline
 from lab.workloads.steps.changes import CHANGES_FILE, ChangeReader
 from lab.workloads.steps.containers import Ending, StepContainer, read_containers
 from lab.workloads.steps.pod_events import (
@@ -352,7 +352,7 @@ def _parse_snapshot(
     ranking = None
     ranking_source = ""
     if "evictions.log" in files:
-        ranking, ranking_source = _find_ranking(locate("evictions.log"))
+        ranking, ranking_source = _find_ranking(locate("evictions.log"), timeline)
     return Snapshot(
         number=number,
         node=_parse_node(locate("node.json")),
@@ -427,12 +427,12 @@ def _format_quantity(quantity: str) -> str:
     return f"{number:.3f}".rstrip("0").rstrip(".")
 
 
-def _find_ranking(log: File) -> tuple[tuple[str, ...], str]:
+def _find_ranking(log: File, timeline: Timeline) -> tuple[tuple[str, ...], str]:
     """Return the first ranking and its source."""
     name, text = log
     for event in parse_events(text, marks=[RANKING]):
         if event.kind == "ranked":
-            pods = tuple(strip_namespace(pod) for pod in event.pods)
+            pods = tuple(map(timeline.name_pod, event.pods))
             return pods, f"{name}:{event.line}"
     return (), ""
 

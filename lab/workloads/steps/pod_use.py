@@ -58,7 +58,7 @@ def _index_cases(experiment: Experiment) -> dict[str, str]:
 
 
 def _spell_pod(experiment: Experiment, text: str, list_name: str) -> str | None:
-    """The kubelet's log has the namespace of a pod outside the lab's own.
+    """These lists have the namespace of a pod to which cases.toml gives one, as the kubelet's log does.
 
     ``evicted`` and ``killed`` also come from that log, but a claim that lacks the namespace is right unless they have
     the pod. Only the record can tell that.
@@ -86,11 +86,11 @@ def _read_pods(raw: Raw, view: Mapping[str, Any]) -> list[str]:
 
 
 def _read_containers(raw: Raw) -> list[str]:
-    """Return ``POD/CONTAINER`` for every container in a snapshot, with the namespace unless that is ``lab``."""
+    """Return ``POD/CONTAINER`` for every container in a snapshot, with the namespace if it is not measured."""
     entries = [NO_POD]
     for file in filter(SNAPSHOT.fullmatch, raw):
         for pod in parse_pod_list(raw[file]):
-            name = strip_namespace(f"{pod.namespace}/{pod.name}")
+            name = pod.name if pod.is_measured else f"{pod.namespace}/{pod.name}"
             containers = [*list_containers(pod.spec), *list_mappings(pod.spec, "ephemeralContainers")]
             entries += [f"{name}/{container['name']}" for container in containers]
     return list(dict.fromkeys(entries))

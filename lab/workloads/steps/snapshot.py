@@ -15,9 +15,19 @@ from lab.workloads.steps.changes import CHANGES_FILE
 from lab.workloads.steps.components import list_restarts
 from lab.workloads.steps.pod_watch import PodWatch
 
-EVENTS = f"/api/v1/namespaces/{NAMESPACE}/events"
+EVENTS = "/api/v1/namespaces/{namespace}/events"
+ALL_POD_EVENTS = "/api/v1/events?fieldSelector=involvedObject.kind%3DPod"
 AVAILABLE = Command(argv=("grep", "MemAvailable", "/proc/meminfo"), repeatable=True)
 LOG_SCRIPT = "pod_logs.py"
+LINK_LOGS = """\
+mkdir -p /var/log/lab-pods && cd /var/log/pods || exit
+for namespace; do
+    for file in "$namespace"_*/*/*.log; do
+        cp --link --force --parents "$file" /var/log/lab-pods/ || [ ! -e "$file" ] || exit
+    done
+done
+"""
+"""A shell script that does for other namespaces what pod_logs.py does for ``lab``. The kubelet may remove a file."""
 
 
 class Journal:
@@ -50,7 +60,27 @@ def select_log_scripts(experiment: Experiment) -> tuple[str, ...]:
 def manage_logs(ctx: StageContext, mode: str) -> None:
     """Forget the logs of earlier stages (``reset``), or protect those of pods that are about to go (``keep``)."""
     if ctx.experiment.node.real_images:
-        ctx.script(LOG_SCRIPT, mode, repeatable=True)
+        _run_log_script(ctx, mode)
+
+
+def _run_log_script(ctx: StageContext, mode: str) -> str:
+    namespaces = _list_other_namespaces(ctx.experiment)
+    if namespaces and mode != "reset":
+        ctx.host.run(Command(argv=("sh", "-c", LINK_LOGS, "sh", *namespaces), repeatable=True))
+    return ctx.script(LOG_SCRIPT, mode, repeatable=True).stdout
+
+
+def _list_other_namespaces(experiment: Experiment) -> list[str]:
+    """Return the namespaces other than ``lab`` that have measured pods."""
+    placement = experiment.placement
+    return sorted({placement.pods[name] for name in placement.annotated})
+
+
+def delete_events(ctx: StageContext) -> None:
+    """Delete the events of earlier stages, which would be taken for those of the first step."""
+    others = {*ctx.experiment.named_namespaces, ctx.experiment.placement.shelter}
+    for namespace in (NAMESPACE, *(sorted(others) if _list_other_namespaces(ctx.experiment) else ())):
+        ctx.kubectl.call("delete", "--raw", EVENTS.format(namespace=namespace), repeatable=True)
 
 
 def save_snapshot(ctx: StageContext, number: int, step: Step, journal: Journal, watch: PodWatch) -> None:
@@ -66,9 +96,9 @@ def save_snapshot(ctx: StageContext, number: int, step: Step, journal: Journal, 
     inside.save(ctx, pods, f"{number}-")
     save_extra_files(ctx, "steps", f"{number}-files.txt")
     if ctx.experiment.node.real_images:
-        logs = ctx.script(LOG_SCRIPT, "print", repeatable=True)
-        ctx.save(f"{number}-logs.jsonl", logs.stdout)
-    ctx.save(f"{number}-events.json", ctx.kubectl.raw(EVENTS))
+        ctx.save(f"{number}-logs.jsonl", _run_log_script(ctx, "print"))
+    events = ALL_POD_EVENTS if _list_other_namespaces(ctx.experiment) else EVENTS.format(namespace=NAMESPACE)
+    ctx.save(f"{number}-events.json", ctx.kubectl.raw(events))
     kubelet, kernel = journal.read(ctx)
     ctx.save(f"{number}-{CHANGES_FILE}", watch.take_changes(pods))
     ctx.save(f"{number}-evictions.log", select_lines(kubelet, MARKS))

@@ -32,7 +32,7 @@ from lab.workloads.steps.observation import StepResults, parse
 from lab.workloads.steps.pod_watch import PodWatch, watch_pods
 from lab.workloads.steps.report import notes, tables
 from lab.workloads.steps.settling import PodsStuck
-from lab.workloads.steps.snapshot import EVENTS, Journal, manage_logs, save_snapshot, select_log_scripts
+from lab.workloads.steps.snapshot import Journal, delete_events, manage_logs, save_snapshot, select_log_scripts
 from lab.workloads.steps.upgrade import format_upgrade_table
 from lab.workloads.steps.validation import validate
 from lab.workloads.steps.values import RECORD
@@ -72,8 +72,7 @@ def _run_steps(ctx: StageContext) -> None:
     ctx.wait_healthy(allow_other_taints=True)
     ctx.apply_objects(STAGE)
     record_static_pods(ctx)
-    # The events of an earlier stage would be taken for those of the first step.
-    ctx.kubectl.call("delete", "--raw", EVENTS, repeatable=True)
+    delete_events(ctx)
     manage_logs(ctx, "reset")
     journal = Journal(ctx.get_journal_cursor())
     with watch_pods(ctx.kubectl) as watch:

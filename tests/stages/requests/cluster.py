@@ -21,6 +21,8 @@ class FakeCluster:
         self.journal = Journal(self.clock)
         self.pods: dict[str, JSON] = {}
         """By name: no scenario uses a name in two namespaces."""
+        self.namespaces = {NAMESPACE, "kube-system"}
+        """Those that have their default ServiceAccount."""
         self.has_pressure = False
         self.broken_pods: set[str] = set()
         """The pods whose containers cannot be created."""

@@ -17,7 +17,7 @@ from lab.core.formatting import MIB
 from lab.core.model import JSON
 from lab.experiment.schema import NAMESPACE
 from lab.experiment.substitution.table import NODE
-from tests.stages.requests.cluster import NODE_LOST_S, REACTION_S, FakeCluster
+from tests.stages.requests.cluster import NODE_LOST_S, REACTION_S, START_S, FakeCluster
 from tests.stages.requests.journal import KERNEL, KUBELET
 
 STATIC_POD_PATH = "/etc/kubernetes/manifests"
@@ -97,6 +97,11 @@ def list_nodes(cluster, stdin, with_accounts):
     return {"items": items}
 
 
+@responds_to(r"kubectl get serviceaccounts -A -o json")
+def list_accounts(cluster, stdin):
+    return {"items": [{"metadata": {"name": "default", "namespace": name}} for name in sorted(cluster.namespaces)]}
+
+
 @responds_to(r"kubectl get (?:events|--raw \S+/events).*")
 def list_events(cluster, stdin):
     return {"items": []}
@@ -108,7 +113,7 @@ def get_quota(cluster, stdin):
     return {"status": {"used": {"pods": "0"}}} if is_counted else {}
 
 
-@responds_to(r"kubectl get --raw \S+/lab/resourcequotas")
+@responds_to(r"kubectl get --raw \S+/resourcequotas")
 def list_quotas(cluster, stdin):
     quota = {"metadata": {"name": "pods"}, "spec": {"hard": {"pods": "1"}}}
     status = {"status": quota["spec"]} if cluster.clock.now_s >= REACTION_S else {}
@@ -136,6 +141,8 @@ def create_objects(cluster, stdin):
         if document and document["kind"] == "Pod":
             _check_admission(cluster, document)
             cluster.create_pod(document)
+        elif document and document["kind"] == "Namespace":
+            cluster.clock.schedule(START_S, partial(cluster.namespaces.add, document["metadata"]["name"]))
 
 
 def _check_admission(cluster: FakeCluster, pod: JSON) -> None:
@@ -260,7 +267,7 @@ def read_inside(cluster, stdin, request):
 
 
 @responds_to(r"kubectl get serviceaccount .*")
-@responds_to(r"kubectl delete (?:--raw \S+/events|--ignore-not-found -f -)")
+@responds_to(r"kubectl delete (?:--raw \S+/events|--ignore-not-found -f -|resourcequotas --all .*)")
 @responds_to(r"kubectl (?:exec|patch) .*")
 @responds_to(r"(?:grep|uname) .*")
 @responds_to(r"systemctl restart containerd|journalctl --sync")

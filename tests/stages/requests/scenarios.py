@@ -48,6 +48,10 @@ kind: Pod
 metadata: {name: web, namespace: kube-system}
 spec: {serviceAccountName: agent, containers: [{name: app, image: example.com/app:1}]}
 """
+TENANTS = {
+    "web.yaml": WEB.replace("name: web", "name: web, namespace: shop"),
+    "db.yaml": WEB.replace("name: web", "name: db, namespace: data"),
+}
 PRIORITY = 'cases.low = { template = "priorityclass.yaml.j2", name = "low", value = -1 }'
 START = '{ name = "start", apply = "web" }'
 
@@ -100,6 +104,7 @@ SCENARIOS = {
     "kernel-files": Scenario(stage="kernel", cases='stages.kernel.files = ["cpuset.cpus", "pids.max"]'),
     "kernel-writes": Scenario(stage="kernel", cases="cases.web.write_mib = 1"),
     "quota": Scenario(stage="quota"),
+    "quota-namespaces": Scenario(stage="quota", manifests=TENANTS),
     "dry-run": Scenario(
         stage="dry-run",
         cases='stages.dry-run.manifest = "dry-runs.yaml"',
@@ -121,6 +126,7 @@ SCENARIOS = {
     "cpu-loads": Scenario(stage="cpu", cases="cases.web = { busy = 3, memory_mib = 10 }"),
     "eviction": Scenario(stage="eviction", cases="cases.web.memory_mib = 50"),
     "eviction-quota": Scenario(stage="eviction", manifests={"web.yaml": WEB, "quota.yaml": QUOTA}),
+    "eviction-namespaces": Scenario(stage="eviction", manifests=TENANTS),
     "eviction-priority": Scenario(
         stage="eviction-priority",
         cases=f"""

@@ -6,6 +6,7 @@ from collections.abc import Callable
 from typing import TypeVar
 
 from lab.core.model import JSON
+from lab.experiment.namespaces import set_namespace
 from lab.kubernetes.client.kubectl import Kubectl, parse_object
 from lab.kubernetes.client.responses import list_reasons
 from lab.nodes.host import Completed, Deadline, wait_until
@@ -23,14 +24,9 @@ def ask_pod_security(kubectl: Kubectl, pod: JSON, namespace: str) -> Completed |
     """
     spec = {key: value for key, value in pod["spec"].items() if key not in ("serviceAccount", "serviceAccountName")}
     path = f"/api/v1/namespaces/{namespace}/pods?dryRun=All"
-    moved = move_pod(pod | {"spec": spec}, namespace)
+    moved = set_namespace(pod | {"spec": spec}, namespace)
     response = wait_for_namespace(lambda: kubectl.post(path, moved)).require_verdict()
     return response if response.exit_status and POD_SECURITY_REFUSAL in response.stderr else None
-
-
-def move_pod(pod: JSON, namespace: str) -> JSON:
-    """Return a copy of a Pod object with ``metadata.namespace`` set to ``namespace``."""
-    return {**pod, "metadata": {**pod["metadata"], "namespace": namespace}}
 
 
 def wait_for_namespace(create_pod: Callable[[], CompletedT]) -> CompletedT:

@@ -1,17 +1,15 @@
-"""Wait until the quotas and policies that a stage has applied take part in admission."""
+"""Wait until the admission policies that a stage has applied take part in admission."""
 
 from __future__ import annotations
 
 import json
 
-from lab.core.model import JSON
 from lab.experiment.schema import NAMESPACE
 from lab.nodes.host import Deadline
-from lab.stages.common.admissions.requests import list_quotas
+from lab.stages.common.admissions.exemptions import POLICY_GROUP
 from lab.stages.common.collecting.context import StageContext, poll
 
 WAIT_S = 60.0
-POLICY_GROUP = "admissionregistration.k8s.io"
 PROBE = "lab-policy-probe"
 _PROBE_RULE = {"apiGroups": [""], "apiVersions": ["v1"], "operations": ["CREATE"], "resources": ["podtemplates"]}
 _PROBE_POLICY = {
@@ -21,21 +19,6 @@ _PROBE_POLICY = {
     },
     "ValidatingAdmissionPolicyBinding": {"policyName": PROBE, "validationActions": ["Warn"]},
 }
-
-
-def wait_for_quotas(ctx: StageContext) -> None:
-    """Wait until every ResourceQuota in the lab's namespace has a status. Until then, admission ignores the quota."""
-
-    def probe() -> tuple[bool, str]:
-        quotas = list_quotas(ctx.kubectl, NAMESPACE)
-        pending = [quota["metadata"]["name"] for quota in quotas if not _is_counted(quota)]
-        return not pending, f"the quota controller has not counted {', '.join(pending)}"
-
-    poll(ctx, "the quotas to apply", probe, Deadline.after(WAIT_S))
-
-
-def _is_counted(quota: JSON) -> bool:
-    return set(quota.get("status", {}).get("hard", ())) >= set(quota.get("spec", {}).get("hard", ()))
 
 
 def wait_for_policies(ctx: StageContext) -> None:

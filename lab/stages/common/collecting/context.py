@@ -5,16 +5,14 @@ from __future__ import annotations
 import math
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import contextmanager
-from dataclasses import dataclass, field
+from contextlib import AbstractContextManager, contextmanager, nullcontext
+from dataclasses import dataclass, field, replace
 from typing import Any, TypeVar
-
-import yaml
 
 from lab.core.formatting import group_pairs
 from lab.core.model import JSON, CommandError, LabError, NodeError, WaitTimeout
 from lab.experiment.model import Experiment
-from lab.experiment.schema import ENFORCE, NAMESPACE
+from lab.experiment.schema import NAMESPACE
 from lab.experiment.substitution.table import NODE
 from lab.kubernetes.client.kubectl import Kubectl, require_response
 from lab.kubernetes.client.status import read_status
@@ -23,9 +21,11 @@ from lab.kubernetes.kubelet import pressure
 from lab.nodes import journal
 from lab.nodes.host import Command, Completed, Deadline, Host, wait_until
 from lab.observe.engine import Engine
-from lab.stages.common.admissions import helper_pods, policies
+from lab.observe.pods import is_measured
+from lab.stages.common.admissions import exemptions
+from lab.stages.common.admissions.namespace_labels import borrow_labels
 from lab.stages.common.admissions.requests import format_rejection
-from lab.stages.common.collecting import displacement
+from lab.stages.common.collecting import displacement, namespace_setup
 from lab.stages.common.collecting.startup import StartWatch
 from lab.stages.common.other_work.load_log import LoadLog
 from lab.stages.common.other_work.quiet import WaitBudget
@@ -95,6 +95,17 @@ class SubstitutionError(NodeError):
     """Raised if the lab's changes to a pod, such as its busybox image, would make the measurement misleading."""
 
 
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Submission:
+    """How to create a pod, or the API server's ``rejection`` of the pod as the user wrote it."""
+
+    manifest: str
+    rejection: Completed | None = None
+    field_manager: str = ""
+    warnings: str | None = None
+    """The warnings about the pod as the user wrote it, if they are to replace those about ``manifest``."""
+
+
 class PodGate:
     """The hooks that check pods before a stage creates them. This base class lets every pod through.
 
@@ -111,13 +122,14 @@ class PodGate:
         """
         yield new
 
-    def admit(self, ctx: StageContext, name: str, changes: Mapping[str, Any]) -> Completed | None:
-        """A hook that can veto a pod by returning the API server's rejection. This base class returns None: no veto.
+    @contextmanager
+    def admit(self, ctx: StageContext, name: str, changes: Mapping[str, Any]) -> Iterator[Submission]:
+        """Wrap the creation of one pod in a ``with`` block. This base class yields the pod as it is rendered.
 
-        A subclass may also raise SubstitutionError, if the lab's own edits to the pod would make the measurement
-        misleading.
+        A subclass can yield a rejection. It may also raise SubstitutionError, if the lab's own edits to the pod would
+        make the measurement misleading.
         """
-        return None
+        yield Submission(manifest=ctx.experiment.render(name, **changes))
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -147,11 +159,10 @@ class StageContext:
     """The errors after which the stage continued, such as a pod that did not start. They explain UNKNOWN verdicts."""
     unstartable: set[str] = field(default_factory=set)
     """The names of the pods for which a retry would not help, such as pods that are rejected, do not fit or crash."""
-    applied: dict[tuple[str, str], set[str]] = field(default_factory=dict)
+    applied: dict[str, set[str]] = field(default_factory=dict)
     """The YAML documents that stages have applied on this node, apart from pods, so that a later stage can delete them.
 
-    Two stages can apply the same manifest in different namespaces. Each key is therefore a pair: the manifest's name,
-    and a text that says where it was applied.
+    Two stages can apply the same case in different namespaces, so each case has a set of them.
     """
     gate: PodGate = field(default_factory=PodGate)
 
@@ -197,13 +208,16 @@ class StageContext:
         starvation = self.load.find_recent_starvation()
         return starvation.explain_timeout(text) if starvation else text
 
-    def list_pods(self, namespace: str = NAMESPACE) -> dict[str, JSON]:
-        """Return the pods of a namespace by name."""
-        items = self.kubectl.get("pods", "-n", namespace)["items"]
+    def list_pods(self, namespace: str = "") -> dict[str, JSON]:
+        """Return the pods of a namespace by name. By default, return those in ``lab`` and the user's in all others."""
+        if namespace or not self.experiment.named_namespaces:
+            items = self.kubectl.get("pods", "-n", namespace or NAMESPACE)["items"]
+        else:
+            items = [pod for pod in self.kubectl.get("pods", "-A")["items"] if is_measured(pod)]
         return {pod["metadata"]["name"]: pod for pod in items}
 
     def ensure_pods(self, cases: Sequence[str], **changes: Any) -> dict[str, RunningPod]:
-        """Create and delete pods until only the pods named in ``cases`` run in the lab's namespace.
+        """Create and delete pods until only the pods named in ``cases`` run, apart from the lab's own in kube-system.
 
         Return the running pods by name. Raise NodeError if a pod does not start.
         """
@@ -221,10 +235,11 @@ class StageContext:
         return running[case]
 
     def delete_other_pods(self, cases: Sequence[str]) -> None:
-        """Delete all pods in the lab's namespace, except those that are named in ``cases`` and are running."""
+        """Delete the pods of :meth:`list_pods`, except those in ``cases`` that are running in the right namespace."""
         others = []
         for name, pod in self.list_pods().items():
-            if name not in cases or not read_status(pod).is_running:
+            is_wanted = name in cases and pod["metadata"]["namespace"] == self.experiment.cases[name].namespace
+            if not is_wanted or not read_status(pod).is_running:
                 others.append(name)
         self.delete_pods(others)
 
@@ -235,52 +250,67 @@ class StageContext:
         """
         existing = self.find_pods(cases)
         stale = [name for name, pod in existing.items() if self._is_stale(name, pod, changes)]
-        self.delete_pods(stale)
+        self.delete_cases(stale)
         missing = [name for name in cases if name in stale or name not in existing]
         failures = {}
         with self.gate.submit(self, missing, kept=[name for name in cases if name not in missing]) as ordered:
             for name in ordered:
-                if reason := self.explain_refusal(name, changes):
+                if reason := self._admit_and_apply(name, changes):
                     failures[name] = reason
-                    continue
-                try:
-                    self._apply_pod(self.experiment.render(name, **changes))
-                except CommandError as error:
-                    failures[name] = str(error)
-                    if any(words in str(error) for words in REJECTION_WORDS):
-                        self.unstartable.add(name)
         return failures
 
     def explain_refusal(self, name: str, changes: Mapping[str, Any]) -> str:
-        """Check a pod with a server-side dry run. Return the reason not to create the pod, or else an empty string.
+        """Check a pod with a server-side dry run. Return the reason not to create the pod, or else an empty string."""
+        return self._admit_and_apply(name, changes, should_apply=False)
+
+    def _admit_and_apply(self, name: str, changes: Mapping[str, Any], *, should_apply: bool = True) -> str:
+        """Create a pod if the API server admits it as it was written. Return why it was not created, if it was not.
 
         The reason can be a rejection by the API server, or a failure of kubectl. It can also be that the lab's changes,
         such as its busybox image, would make the pod differ too much from the user's.
         """
         try:
-            rejection = self.gate.admit(self, name, changes)
+            with self.judge_as_in_lab(name), self.gate.admit(self, name, changes) as submission:
+                if submission.rejection:
+                    self.unstartable.add(name)
+                    return REJECTED + format_rejection(submission.rejection.stderr)
+                return self._apply_pod(name, submission) if should_apply else ""
         except (SubstitutionError, CommandError) as error:
             return str(error)
-        if not rejection:
-            return ""
-        self.unstartable.add(name)
-        return REJECTED + format_rejection(rejection.stderr)
+
+    def judge_as_in_lab(self, name: str) -> AbstractContextManager[None]:
+        """If a pod names no namespace but runs in one of the user's, give that the labels of ``lab`` for a block.
+
+        Pod Security and the policies that select namespaces then treat the pod as they would in ``lab``.
+        """
+        placement = self.experiment.placement
+        return borrow_labels(self.kubectl, placement.pods[name]) if name in placement.guests else nullcontext()
 
     def _is_stale(self, name: str, pod: JSON, changes: Mapping[str, Any]) -> bool:
         """Return whether an existing pod must be recreated, because this stage needs it to run another command."""
-        if self.experiment.cases[name].namespace != NAMESPACE:
+        if name in self.experiment.placement.annotated:
+            if not is_measured(pod):
+                return True
+        elif self.experiment.cases[name].namespace != NAMESPACE:
             return False
         wanted = self.experiment.render_spec(name, **changes)
         return bool(pod["spec"]["containers"][0].get("command") != wanted["containers"][0].get("command"))
 
-    def _apply_pod(self, manifest: str) -> None:
+    def _apply_pod(self, name: str, submission: Submission) -> str:
+        """Return the error with which the creation of an admitted pod failed, or an empty string."""
         try:
-            self.kubectl.apply(manifest)
+            try:
+                self.kubectl.apply(submission.manifest, field_manager=submission.field_manager)
+            except CommandError as error:
+                # A pod may repeat an environment variable or a port, but server-side apply rejects that.
+                if "duplicate entries for key" not in str(error):
+                    raise
+                self.kubectl.create(_get_last_object(submission.manifest), field_manager=submission.field_manager)
         except CommandError as error:
-            # A pod may repeat an environment variable or a port, but server-side apply rejects that.
-            if "duplicate entries for key" not in str(error):
-                raise
-            self.kubectl.create(_get_last_object(manifest))
+            if any(words in str(error) for words in REJECTION_WORDS):
+                self.unstartable.add(name)
+            return str(error)
+        return ""
 
     def start_pods(self, cases: Sequence[str], **changes: Any) -> tuple[dict[str, RunningPod], dict[str, str]]:
         """Create the named pods unless they exist, and wait for them to start.
@@ -336,10 +366,17 @@ class StageContext:
         The pod is first checked as the user wrote it, for example with its real image. If the API server rejects that
         form, return the rejection and create nothing.
         """
-        if rejection := self.gate.admit(self, name, changes):
-            return rejection
-        manifest = _get_last_object(self.experiment.render(name, **changes))
-        return require_response(self.kubectl.create(manifest, dry_run=dry_run, check=False))
+        with self.judge_as_in_lab(name), self.gate.admit(self, name, changes) as submission:
+            if submission.rejection:
+                return submission.rejection
+            manifest = _get_last_object(submission.manifest)
+            manager = submission.field_manager
+            result = require_response(
+                self.kubectl.create(manifest, dry_run=dry_run, check=False, field_manager=manager)
+            )
+        if result.exit_status or submission.warnings is None:
+            return result
+        return replace(result, stderr=submission.warnings)
 
     def find_pods(self, cases: Sequence[str]) -> dict[str, JSON]:
         """Return the Pod objects of the named pods, by name. A pod that does not exist is left out.
@@ -393,42 +430,29 @@ class StageContext:
 
         If that changes the set of objects, existing pods are deleted too, because they were admitted under the old set.
         """
-        moves = policies.find_moves(stage, self.experiment)
-        wanted = [(name, policies.format_moves(name, moves)) for name in self.experiment.select_objects(stage.name)]
+        wanted = self.experiment.select_objects(stage.name)
         if self.applied.keys() != set(wanted):
             # These pods were admitted under other objects.
             self.delete_pods(list(self.list_pods()))
-        stale = [key for key in self.applied if key not in wanted]
-        for key in stale:
-            for manifest in self.applied[key]:
-                self._delete_objects(manifest)
-            del self.applied[key]
+        stale = [name for name in self.applied if name not in wanted]
+        for name in stale:
+            for manifest in self.applied.pop(name):
+                namespace_setup.remove_objects(self.kubectl, exemptions.load_objects(manifest))
+        manifests = {name: self.experiment.render(name, **changes) for name in wanted}
+        namespace_setup.create_namespaces(self.kubectl, manifests.values(), self.experiment.placement.namespaces)
         rejections = []
-        for name, move in wanted:
-            manifests = self.applied.setdefault((name, move), set())
-            manifest = policies.apply_moves(name, self.experiment.render(name, **changes), moves)
-            if not manifest:
-                continue
+        for name, manifest in manifests.items():
+            applied = self.applied.setdefault(name, set())
             case = self.experiment.cases[name]
             if not case.is_optional:
-                self.kubectl.apply(helper_pods.exempt(manifest))
+                self.kubectl.apply(exemptions.exempt(manifest, self.experiment.placement.idle_webhooks))
             elif (response := require_response(self.kubectl.create(manifest, check=False))).exit_status:
                 rejections.append(f"{case.origin} was not created: {format_rejection(response.stderr)}")
-            manifests.add(manifest)
+            applied.add(manifest)
         if rejections:
             self.save(REJECTED_OBJECTS, "".join(f"{line}\n" for line in rejections))
-        self.wait_for_policies([name for name, _ in (*stale, *wanted)])
-
-    def _delete_objects(self, manifest: str) -> None:
-        # Deleting a namespace would also delete what the next stage needs.
-        objects = []
-        for obj in filter(None, yaml.safe_load_all(manifest)):
-            if obj["kind"] != "Namespace":
-                objects.append(obj)
-            elif obj["metadata"]["name"] in self.experiment.secured_namespaces:
-                self.kubectl.call("label", "namespace", obj["metadata"]["name"], f"{ENFORCE}-")
-        if objects:
-            self.kubectl.call("delete", "--ignore-not-found", "-f", "-", stdin=yaml.safe_dump_all(objects))
+        self.wait_for_policies([*stale, *wanted])
+        namespace_setup.wait_for_quotas(self.kubectl, self.experiment.placement.namespaces)
 
     def wait_for_policies(self, names: Sequence[str]) -> None:
         """Sleep after a change to an admission policy, because the API does not report when it takes effect."""
@@ -439,20 +463,20 @@ class StageContext:
                 return
 
     def delete_pods(self, names: Sequence[str]) -> None:
-        """Delete pods of the lab's namespace and wait until they are gone."""
+        """Delete pods that :meth:`list_pods` returns, and wait until they are gone."""
         if names:
             self.kill_pods(names)
             self.wait_deleted(names)
 
-    def kill_pods(self, names: Sequence[str], namespace: str = NAMESPACE) -> None:
+    def kill_pods(self, names: Sequence[str], namespace: str = "") -> None:
         """Request the deletion of the named pods and kill their processes. Do not wait until the pods are gone."""
-        pods = [pod for name, pod in self.list_pods(namespace).items() if name in names]
-        uids = [pod["metadata"]["uid"].replace("-", "_") for pod in pods]
-        self.kubectl.request_deletion(namespace, names)
-        argv = ("sh", "-c", KILL_PODS, "sh", *uids)
+        pods = [pod["metadata"] for name, pod in self.list_pods(namespace).items() if name in names]
+        for own_namespace, own_names in group_pairs((pod["namespace"], pod["name"]) for pod in pods).items():
+            self.kubectl.request_deletion(own_namespace, own_names)
+        argv = ("sh", "-c", KILL_PODS, "sh", *(pod["uid"].replace("-", "_") for pod in pods))
         self.host.run(Command(argv=argv, check=False, repeatable=True))
 
-    def wait_deleted(self, names: Sequence[str], namespace: str = NAMESPACE, grace_s: float = 0) -> None:
+    def wait_deleted(self, names: Sequence[str], namespace: str = "", grace_s: float = 0) -> None:
         """Wait until these pods are gone."""
 
         def probe() -> tuple[bool, str]:
@@ -494,7 +518,10 @@ class StageContext:
         method again before measuring.
         """
         self.wait_healthy()
-        status = read_status(self.list_pods("kube-system").get("critical"))
+        namespace = self.experiment.placement.shelter
+        if namespace in self.experiment.placement.namespaces:
+            namespace_setup.create_namespaces(self.kubectl, (), [namespace])
+        status = read_status(self.list_pods(namespace).get("critical"))
         if not status.is_running and status.phase not in ("absent", "Pending"):
             self.delete_critical()
         if not wait:
@@ -503,10 +530,11 @@ class StageContext:
             self.add_pod("critical")
 
     def delete_critical(self) -> None:
-        """Delete the pod named ``critical``, which the lab runs in kube-system, if it exists."""
-        if "critical" in self.list_pods("kube-system"):
-            self.kubectl.request_deletion("kube-system", ["critical"])
-            self.wait_deleted(["critical"], "kube-system")
+        """Delete the pod named ``critical``, which the lab runs in kube-system or lab-system, if it exists."""
+        namespace = self.experiment.placement.shelter
+        if "critical" in self.list_pods(namespace):
+            self.kubectl.request_deletion(namespace, ["critical"])
+            self.wait_deleted(["critical"], namespace)
 
     def get_journal_cursor(self) -> journal.JournalPosition:
         """Return the position of the newest entry in the node's journal."""

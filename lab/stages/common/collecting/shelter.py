@@ -8,12 +8,12 @@ from dataclasses import replace
 
 from msgspec import structs
 
-from lab.core.model import LabError, NodeFault
+from lab.core.model import JSON, LabError, NodeFault
 from lab.experiment.cases import HELPERS
 from lab.experiment.schema import NAMESPACE
 from lab.manifest.workloads import NAMESPACED_KINDS
 from lab.stages import by_name
-from lab.stages.common.admissions.helper_pods import ADMISSION_KINDS, SHELTER, load_objects
+from lab.stages.common.admissions.exemptions import ADMISSION_KINDS, load_objects
 from lab.stages.common.collecting.context import StageContext
 
 
@@ -26,13 +26,13 @@ def shelter(ctx: StageContext, stage: str) -> Iterator[StageContext]:
     unchanged.
     """
     experiment = ctx.experiment
-    kinds = {obj["kind"] for manifest in experiment.render_stage(stage).values() for obj in load_objects(manifest)}
+    objects = [obj for manifest in experiment.render_stage(stage).values() for obj in load_objects(manifest)]
     helpers = [name for name in by_name[stage].list_used_pods(experiment) if name in HELPERS]
     exposed = [name for name in helpers if experiment.cases[name].namespace == NAMESPACE]
-    if not exposed or kinds.isdisjoint((*NAMESPACED_KINDS, *ADMISSION_KINDS)):
+    if not exposed or not any(map(_may_affect_helpers, objects)):
         yield ctx
         return
-    moved = {name: structs.replace(experiment.cases[name], namespace=SHELTER) for name in exposed}
+    moved = {name: structs.replace(experiment.cases[name], namespace=experiment.placement.shelter) for name in exposed}
     sheltered = replace(ctx, experiment=replace(experiment, cases={**experiment.cases, **moved}))
     try:
         yield sheltered
@@ -43,3 +43,8 @@ def shelter(ctx: StageContext, stage: str) -> Iterator[StageContext]:
             sheltered.delete_cases(list(sheltered.find_pods(exposed)))
         raise
     sheltered.delete_cases(list(sheltered.find_pods(exposed)))
+
+
+def _may_affect_helpers(obj: JSON) -> bool:
+    is_lab = obj["kind"] == "Namespace" and obj["metadata"]["name"] == NAMESPACE
+    return is_lab or obj["kind"] in (*NAMESPACED_KINDS, *ADMISSION_KINDS)

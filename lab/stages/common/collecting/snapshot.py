@@ -5,9 +5,10 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 
+from lab.experiment.schema import NAMESPACE
 from lab.kubernetes.client.kubectl import parse_object
-from lab.stages.common.admissions import policies
-from lab.stages.common.collecting import admission_waits, displacement
+from lab.stages.common.admissions import residents
+from lab.stages.common.collecting import displacement, namespace_setup
 from lab.stages.common.collecting.context import RunningPod, StageContext, describe_failures
 from lab.stages.common.pod_use import StagePods
 
@@ -44,8 +45,8 @@ def measure_pods(ctx: StageContext, stage: StagePods, extras: Extras = NO_EXTRAS
     """
     names = stage.pods(ctx.experiment)
     ctx.apply_objects(stage)
-    if any(policy.counted for policy in policies.list_policies(stage, ctx.experiment)):
-        admission_waits.wait_for_quotas(ctx)
+    if any(obj.counted for obj in residents.list_objects(stage, ctx.experiment)):
+        namespace_setup.wait_for_quotas(ctx.kubectl, [NAMESPACE])
     ctx.delete_other_pods(names)
     unscheduled = [name for name in names if not ctx.experiment.cases[name].is_placed]
     running, failures = ctx.start_pods([name for name in names if name not in unscheduled])

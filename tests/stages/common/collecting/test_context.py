@@ -32,7 +32,7 @@ def test_the_policy_of_an_earlier_stage_is_deleted_with_its_pods(monkeypatch):
     ctx = build_context(cluster, experiment, Mock())
     ctx.apply_objects(by_name["cpu"])
     cluster.reset_mock()
-    cluster.kubectl.get.return_value["items"].append({"metadata": {"name": "web", "uid": "1"}})
+    cluster.kubectl.get.return_value["items"].append({"metadata": {"name": "web", "namespace": "lab", "uid": "1"}})
 
     ctx.apply_objects(by_name["cpu"])
     cluster.kubectl.request_deletion.assert_not_called()

@@ -1,0 +1,68 @@
+"""Keep the user's admission policies and webhooks away from what the lab does itself, by adding match conditions.
+
+The lab's helper pods, such as the one that competes for CPU in the cpu stage, are recognized by their names. They do
+get the user's default PriorityClass. Without that priority, the user's pods could preempt them.
+
+Any other request of the lab is recognized by its field manager. That needs no configuration of the API server.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+
+import yaml
+
+from lab.core.model import JSON
+from lab.experiment.cases import HELPERS
+from lab.experiment.namespaces import SECOND_SHELTER, SYSTEM
+from lab.manifest.workloads import Object, get_mapping, list_mappings
+
+HELPER_PODS = [name for name, table in HELPERS.items() if "template" not in table]
+POLICY_GROUP = "admissionregistration.k8s.io"
+MUTATING_POLICY = "MutatingAdmissionPolicy"
+ADMISSION_KINDS = ("ValidatingAdmissionPolicy", MUTATING_POLICY)
+SUBSTITUTED = "lab-substituted"
+"""The field manager for a pod that the lab has edited. Policies may change it, but have already judged the original."""
+EXEMPT = "lab-exempt"
+"""The field manager for a request that no policy may change or refuse."""
+_IS_HELPER = (
+    f"has(request.namespace) && request.namespace in {[SYSTEM, SECOND_SHELTER]} && "
+    f"has(request.name) && request.name in {HELPER_PODS}"
+)
+_HAS_MANAGER = "has(request.options) && request.options != null && has(request.options.fieldManager)"
+_NEVER = {"name": "lab-no-server", "expression": "false"}
+
+
+def load_objects(manifest: str) -> list[JSON]:
+    """Return the documents of a manifest."""
+    return [obj for obj in yaml.load_all(manifest, Loader=yaml.CSafeLoader) if obj]
+
+
+def exempt(manifest: str, idle_webhooks: Collection[str] = ()) -> str:
+    """Return the manifest with the lab's match conditions. The ``idle_webhooks`` then match no request at all."""
+    objects = load_objects(manifest)
+    is_changed = False
+    for obj in objects:
+        if obj["kind"] in ADMISSION_KINDS:
+            obj["spec"] = _add_conditions(get_mapping(obj, "spec"), _build_conditions(obj["kind"]))
+            is_changed = True
+        elif obj["kind"].endswith("WebhookConfiguration"):
+            webhooks = []
+            for webhook in list_mappings(obj, "webhooks"):
+                conditions = [_NEVER] if webhook.get("name") in idle_webhooks else _build_conditions(obj["kind"])
+                webhooks.append(_add_conditions(webhook, conditions))
+            obj["webhooks"] = webhooks
+            is_changed = True
+    return yaml.safe_dump_all(objects, sort_keys=False) if is_changed else manifest
+
+
+def _build_conditions(kind: str) -> list[JSON]:
+    managers = [EXEMPT] if kind.startswith("Mutating") else [EXEMPT, SUBSTITUTED]
+    return [
+        {"name": "lab-helper-pods", "expression": f"!({_IS_HELPER})"},
+        {"name": "lab-requests", "expression": f"!({_HAS_MANAGER} && request.options.fieldManager in {managers})"},
+    ]
+
+
+def _add_conditions(owner: Object, conditions: list[JSON]) -> JSON:
+    return {**owner, "matchConditions": [*list_mappings(owner, "matchConditions"), *conditions]}

@@ -1,0 +1,80 @@
+"""Apply, delete and find the objects other than pods that a step names, in each namespace that has them."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+import yaml
+
+from lab.core.model import JSON
+from lab.experiment.schema import NAMESPACE
+from lab.kubernetes.client.kubectl import parse_object
+from lab.kubernetes.client.status import read_status
+from lab.nodes.host import Completed, Deadline
+from lab.stages.common.admissions.exemptions import exempt
+from lab.stages.common.collecting.context import POD_STOP_S, StageContext, poll
+
+APPLY = ("apply", "--server-side", "--force-conflicts")
+
+
+def apply_namespaces(ctx: StageContext, names: Sequence[str]) -> list[Completed]:
+    """Apply the Namespaces among the named cases, which the other objects of the same step may need."""
+    documents = [
+        obj for name in names if name not in ctx.experiment.pods for obj in ctx.experiment.load_documents(name)
+    ]
+    return _apply(ctx, [obj for obj in documents if obj["kind"] == "Namespace"])
+
+
+def apply_others(ctx: StageContext, name: str) -> list[Completed]:
+    """Apply the objects of a case, except its Namespace."""
+    return _apply(ctx, [obj for obj in ctx.experiment.load_documents(name) if obj["kind"] != "Namespace"])
+
+
+def _apply(ctx: StageContext, objects: Sequence[JSON]) -> list[Completed]:
+    if not objects:
+        return []
+    manifest = exempt(yaml.safe_dump_all(objects, sort_keys=False), ctx.experiment.placement.idle_webhooks)
+    return [ctx.kubectl.call(*APPLY, "-f", "-", stdin=manifest, check=False)]
+
+
+def delete(ctx: StageContext, name: str, *, until_gone: bool) -> Completed:
+    """Delete the objects of a case. ``until_gone`` says whether to wait for the end of a Namespace."""
+    objects = ctx.experiment.list_deleted([name])
+    is_namespace = objects[0]["kind"] == "Namespace"
+    flags = ["--ignore-not-found", "--wait=false"] if is_namespace else ["--ignore-not-found"]
+    manifest = yaml.safe_dump_all(objects, sort_keys=False)
+    result = ctx.kubectl.call("delete", *flags, "-f", "-", stdin=manifest, check=False)
+    if is_namespace and until_gone and not result.exit_status:
+        _wait_for_end(ctx, objects[0]["metadata"]["name"])
+    return result
+
+
+def _wait_for_end(ctx: StageContext, namespace: str) -> None:
+    """Wait until a Namespace is gone, or has no pods and waits for a finalizer. The node lacks most controllers."""
+
+    def probe() -> tuple[bool, str]:
+        text = ctx.kubectl.get_text("namespace", namespace, "--ignore-not-found")
+        if not text:
+            return True, ""
+        pods = ctx.list_pods(namespace)
+        is_held = read_status(parse_object(text)).find("NamespaceFinalizersRemaining").status == "True"
+        return is_held and not pods, f"it is terminating, with the pods {', '.join(pods) or 'gone'}"
+
+    poll(ctx, f"the namespace {namespace} to be deleted", probe, Deadline.after(POD_STOP_S))
+
+
+def locate(ctx: StageContext, target: str) -> list[str]:
+    """Return the namespaces of the stage that have an object such as ``cm/settings``, or else one in which it is not.
+
+    kubectl knows the spellings of a kind, and whether it has a namespace. A cluster-scoped object is returned once.
+    """
+    namespaces = (NAMESPACE, *ctx.experiment.placement.namespaces)
+    if len(namespaces) == 1:
+        return [NAMESPACE]
+    by_uid: dict[str, str] = {}
+    for namespace in namespaces:
+        flags = ("-n", namespace, "--ignore-not-found", "-o", "jsonpath={.metadata.uid}")
+        result = ctx.kubectl.call("get", target, *flags, check=False, repeatable=True)
+        if result.stdout:
+            by_uid.setdefault(result.stdout, namespace)
+    return list(by_uid.values()) or [NAMESPACE]

@@ -1,0 +1,280 @@
+"""A pod or object is created in the namespace that it names, and one that names none beside what it needs."""
+
+from dataclasses import replace
+from unittest.mock import Mock
+
+import pytest
+import yaml
+
+from lab.core.model import Stamp, sha256_text
+from lab.experiment.schema import ENFORCE
+from lab.manifest.pods import MEASURED
+from lab.results.identity import moved_objects, revisions
+from lab.runner import claim_check
+from lab.stages import by_name, written
+from lab.stages.common.admissions import exemptions, placement
+from tests.runner.test_surroundings import claim_that
+from tests.stages.requests.scenarios import POLICY, Scenario
+
+CLASS = by_name["class"]
+
+
+def build(kind, name, namespace, spec=None):
+    metadata = {"name": name, "namespace": namespace} if namespace else {"name": name}
+    return {"apiVersion": "v1", "kind": kind, "metadata": metadata, "spec": spec}
+
+
+def build_pod(name, namespace, container=(), **spec):
+    return build("Pod", name, namespace, {"containers": [{"name": "app", "image": "any", **dict(container)}], **spec})
+
+
+def build_reader(name, namespace, *config_maps):
+    sources = [{"configMapRef": {"name": config_map}} for config_map in config_maps or ["settings"]]
+    return build_pod(name, namespace, {"envFrom": sources})
+
+
+def build_range(namespace):
+    return build("LimitRange", "caps", namespace, {"limits": [{"type": "Pod"}]})
+
+
+def build_quota(namespace, resource="pods"):
+    return build("ResourceQuota", "few", namespace, {"hard": {resource: 1}})
+
+
+def build_settings(namespace, name="settings"):
+    return build("ConfigMap", name, namespace)
+
+
+def build_namespace(name, level="privileged"):
+    return {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name, "labels": {ENFORCE: level}}}
+
+
+def build_binding(selector):
+    binding = build("ValidatingAdmissionPolicyBinding", "rule", "", {"matchResources": {"namespaceSelector": selector}})
+    return binding | {"apiVersion": f"{exemptions.POLICY_GROUP}/v1"}
+
+
+def load(folder, *objects, cases=""):
+    folder.mkdir(exist_ok=True)
+    return Scenario(cases=cases, manifests={"all.yaml": yaml.safe_dump_all(objects)}).load(folder)
+
+
+def locate(experiment, stage="class"):
+    """Return the namespaces in which a stage creates each pod and object, by name."""
+    placed = placement.place(by_name[stage], experiment)
+    names = [*placed.select_objects(stage), *by_name[stage].pods(placed)]
+    return {name: " ".join(obj["metadata"]["namespace"] for obj in placed.load_documents(name)) for name in names}
+
+
+def list_warnings(experiment, *stages):
+    lines = [line for stage in stages or ["class"] for line in written.list_substitutions(by_name[stage], experiment)]
+    return list(dict.fromkeys(lines))
+
+
+@pytest.mark.parametrize("stage", ["class", "kernel", "quota", "cpu", "eviction"])
+def test_each_stage_creates_pods_and_objects_where_they_say(tmp_path, stage):
+    objects = build_range("shop"), build_range("blog"), build_pod("web", "shop"), build_pod("dns", "kube-system")
+    assert locate(load(tmp_path, *objects), stage) == {"caps": "shop blog", "web": "shop", "dns": "kube-system"}
+
+
+@pytest.mark.parametrize(
+    ("objects", "expected"),
+    [
+        ([], "lab"),
+        ([build_namespace("shop", "restricted"), build_pod("other", "shop")], "lab"),
+        ([build_settings("shop", "unused"), build_quota("shop", "services")], "lab"),
+        ([build_range("kube-system"), build_settings("kube-system")], "lab"),
+        ([build_range("shop"), build_range("blog")], "lab"),
+        ([build_settings("shop"), build_settings("blog")], "lab"),
+        ([build_settings("shop"), build_settings("")], "lab"),
+        ([build_range("shop")], "shop"),
+        ([build_quota("shop"), build_settings("blog")], "shop"),
+        ([build_settings("shop")], "shop"),
+        ([build_quota(""), build_pod("other", "shop")], "shop"),
+    ],
+)
+@pytest.mark.parametrize("namespace", ["", "${NAMESPACE}"])
+def test_a_pod_without_a_namespace_leaves_lab_only_for_what_it_would_lose(tmp_path, namespace, objects, expected):
+    experiment = load(tmp_path, build_reader("web", namespace), *objects)
+    assert locate(experiment)["web"] == expected
+    assert placement.place(CLASS, experiment).placement.guests == ({"web"} if expected == "shop" else set())
+
+
+def test_a_pod_without_a_namespace_finds_the_objects_of_two(tmp_path):
+    objects = build_settings("shop", "a"), build_settings("blog", "b"), build_reader("web", "", "a", "b")
+    assert locate(load(tmp_path, *objects)) == {"a": "shop lab", "b": "blog lab", "web": "lab"}
+
+
+def test_a_pod_from_cases_toml_follows_a_limit_range_only_in_the_stage_that_has_it(tmp_path):
+    experiment = load(tmp_path, build_range("shop"), cases="cases.plain = {}\nstages.kernel.objects = []")
+    assert (locate(experiment)["plain"], locate(experiment, "kernel")["plain"]) == ("shop", "lab")
+
+
+@pytest.mark.parametrize(
+    ("obj", "expected"),
+    [
+        (build_range(""), "shop kube-system lab"),
+        (build_settings(""), "shop"),
+        (build("PersistentVolumeClaim", "data", ""), "shop"),
+    ],
+)
+def test_an_object_without_a_namespace_is_created_beside_each_pod_that_it_reaches(tmp_path, obj, expected):
+    pods = build_reader("web", "shop"), build_pod("dns", "kube-system"), build_pod("loose", "")
+    assert locate(load(tmp_path, obj, *pods))[obj["metadata"]["name"]] == expected
+
+
+def test_a_copy_does_not_replace_the_object_of_a_namespace(tmp_path):
+    objects = build_settings(""), build_settings("shop"), build_reader("web", "shop"), build_reader("db", "data")
+    assert locate(load(tmp_path, *objects))["settings"] == "data shop"
+
+
+def test_only_the_edited_pod_has_the_annotation_of_a_measured_one(tmp_path):
+    pod = placement.place(CLASS, load(tmp_path, build_pod("web", "shop"))).substitute("web")
+    assert pod.pod["metadata"]["annotations"] == {MEASURED: "true"}
+    assert pod.original["metadata"] == {"name": "web", "namespace": "shop"}
+
+
+@pytest.mark.parametrize(("namespace", "expected"), [("kube-system", "lab-system"), ("shop", "kube-system")])
+def test_the_helper_pods_avoid_a_quota(tmp_path, namespace, expected):
+    placed = placement.place(CLASS, load(tmp_path, build_quota(namespace), build_pod("web", namespace)))
+    assert placed.render_metadata("critical") == {"name": "critical", "namespace": expected, "labels": {"lab": "pod"}}
+
+
+DB_IN_LAB = build_pod("client", "shop", {"args": ["db.lab.svc.cluster.local"]})
+
+
+def test_an_experiment_that_refers_to_lab_runs_there_with_the_policies_of_its_pods(tmp_path):
+    objects = build_range("shop"), build_quota("blog"), build_settings("kube-system"), build("Service", "db", "shop")
+    experiment = load(tmp_path, *objects, DB_IN_LAB, build_reader("dns", "kube-system"))
+
+    assert locate(experiment) == {
+        "caps": "shop lab",
+        "few": "blog",
+        "settings": "kube-system lab",
+        "db": "lab",
+        "client": "lab",
+        "dns": "lab",
+    }
+    assert "all pods run in lab, so LimitRange caps of namespace shop also reaches dns" in list_warnings(experiment)
+
+
+@pytest.mark.parametrize(
+    ("objects", "cases", "is_set_apart"),
+    [
+        ([], "", False),
+        ([build_range("shop"), build_namespace("shop"), build_pod("loose", "")], "", False),
+        ([build_pod("unused", "blog")], "", False),
+        ([build_namespace("shop"), build_settings("shop", "shop")], ', { name = "b", delete = "shop" }', False),
+        ([build_range("blog")], "", True),
+        ([build_settings("kube-system")], "", True),
+        ([build_binding({"matchLabels": {"tier": "prod"}})], "", True),
+        ([build_namespace("shop")], ', { name = "b", delete = "shop" }', True),
+    ],
+)
+def test_only_attempts_that_depend_on_namespaces_are_set_apart(tmp_path, objects, cases, is_set_apart):
+    steps = f'steps = [{{ name = "a", apply = "web" }}{cases}]'
+    experiment = load(tmp_path, build_pod("web", "shop"), *objects, cases=steps)
+    attempt = Mock(stage="steps", extra={revisions.REVISION: 14})
+
+    changes = revisions.list_missed_changes(attempt, experiment)
+
+    assert [(change.name, change.invalidates) for change in changes] == [("placement", False)] * is_set_apart
+    assert (placement.STAMP_KEY in by_name["steps"].hash_inputs(experiment)) == is_set_apart
+
+
+@pytest.mark.parametrize(("stage", "expected"), [("class", False), ("quota", True)])
+def test_a_pod_from_cases_toml_was_moved_only_by_the_quota_stage(tmp_path, stage, expected):
+    experiment = load(tmp_path, build_pod("web", ""), cases='cases.dns.namespace = "kube-system"')
+    assert placement.depends_on_namespaces(by_name[stage], experiment) == expected
+
+
+def test_a_stamp_has_the_namespaces_only_if_there_are_several(tmp_path):
+    def hash_inputs(policy, pod):
+        return CLASS.hash_inputs(load(tmp_path / f"{policy}-{pod}", build_range(policy), build_pod("web", pod)))
+
+    unnamed = hash_inputs("", "")
+    assert hash_inputs("shop", "shop") == unnamed
+    assert unnamed != hash_inputs("shop", "blog") != hash_inputs("blog", "shop")
+
+
+@pytest.mark.parametrize(("namespace", "is_edited"), [("blog", False), ("shop", True)])
+def test_a_limit_range_that_was_left_out_looks_edited_only_if_it_now_applies(tmp_path, namespace, is_edited):
+    experiment = load(tmp_path, build_range(namespace), build_pod("web", "shop"))
+    then = sha256_text(experiment.render("caps") + "# LimitRange: None\n")
+    extra = {revisions.REVISION: 14, revisions.SOURCES: "before an edit"}
+    attempt = Mock(stage="class", stamp=Stamp(inputs={"manifest/caps": then}), extra=extra)
+
+    updated = moved_objects.update_inputs(attempt, CLASS.hash_inputs(experiment), experiment)
+
+    assert ("manifest/caps" not in updated) == is_edited
+
+
+def test_an_attempt_whose_pod_lacked_an_object_of_kube_system_is_measured_again(tmp_path):
+    experiment = load(tmp_path, build_settings("kube-system"), build_reader("web", "kube-system"))
+    attempt = Mock(stage="class", stamp=Stamp(inputs=CLASS.hash_inputs(experiment)), extra={"revision": 13}, files=())
+    changes = revisions.list_missed_changes(attempt, experiment)
+    assert [change.name for change in changes if change.invalidates] == ["objects"]
+
+
+@pytest.mark.parametrize(
+    ("policy", "pod", "count"), [("shop", "", 1), ("", "shop", 1), ("", "", 0), ("default", "", 0), ("shop", "shop", 0)]
+)
+def test_an_assumed_namespace_is_declared(tmp_path, policy, pod, count):
+    claim = claim_that("class", "pods['web'].status_class == 'BestEffort'")
+    warnings = claim_check.list_warnings([claim], load(tmp_path, build_range(policy), build_pod("web", pod)))
+    assert ["metadata.namespace" in line for line in warnings] == [True] * count
+
+
+NAMES_SHOP = build_binding({"matchLabels": {"kubernetes.io/metadata.name": "shop"}})
+
+
+@pytest.mark.parametrize(
+    ("objects", "words"),
+    [
+        ([build_namespace("shop", "restricted"), build_pod("web", "")], 'web has no namespace: add "namespace: shop"'),
+        ([build_namespace("shop", "baseline"), build_pod("web", "batch")], "no pod names the Namespace shop"),
+        ([build_range("shop"), build_pod("web", "batch")], "LimitRange caps of namespace shop reaches no pod"),
+        ([build_settings("kube-system"), build_reader("web", "")], 'add "namespace: kube-system"'),
+        ([build_range("shop"), NAMES_SHOP, build_pod("web", "")], "rule treats each as a pod of that namespace"),
+        (
+            [build_range("a"), build_range("b"), build_pod("a", "a"), build_pod("b", "b"), build_pod("web", "")],
+            "the LimitRanges and quotas of a and b do not apply to web",
+        ),
+        ([build_namespace("shop", "restricted"), build_pod("web", "shop")], ""),
+        ([build_namespace("lab", "restricted"), build_pod("web", "")], ""),
+        ([build_namespace("shop"), build_pod("web", "")], ""),
+        ([build_range("shop"), build_pod("web", "")], ""),
+        ([build_range("a"), build_range("b"), build_pod("a", "a"), build_pod("b", "b")], ""),
+    ],
+)
+def test_what_the_namespaces_cause_is_named_once_for_all_stages(tmp_path, objects, words):
+    lines = list_warnings(load(tmp_path, *objects), "class", "kernel", "quota")
+    assert [words in line for line in lines] == [True] * bool(words)
+
+
+@pytest.mark.parametrize(("real_images", "is_idle"), [("false", True), ("true", False)])
+def test_a_webhook_is_left_out_unless_a_step_runs_its_server(tmp_path, real_images, is_idle):
+    hook = {"name": "inject.example", "clientConfig": {"service": {"name": "injector", "namespace": "mesh"}}}
+    configuration = build("MutatingWebhookConfiguration", "hooks", "") | {"webhooks": [hook]}
+    server = build_pod("server", "mesh")
+    server["metadata"]["labels"] = {"app": "server"}
+    service = build("Service", "injector", "mesh", {"selector": {"app": "server"}})
+    cases = f'node.real_images = {real_images}\nsteps = [{{ name = "a", apply = "server" }}]'
+    experiment = load(tmp_path, configuration, server, service, cases=cases)
+
+    idle = placement.place(by_name["steps"], experiment).placement.idle_webhooks
+    (applied,) = yaml.safe_load(exemptions.exempt(experiment.render("hooks"), idle))["webhooks"]
+
+    assert (applied["matchConditions"][0]["expression"] == "false") == is_idle
+    assert ["inject.example" in line for line in list_warnings(experiment, "steps")] == [True] * is_idle
+
+
+def test_an_admission_policy_keeps_its_own_conditions():
+    manifest = exemptions.exempt(POLICY + "  matchConditions: [{name: mine, expression: 'true'}]\n")
+    conditions = yaml.safe_load(manifest)["spec"]["matchConditions"]
+    assert [condition["name"] for condition in conditions] == ["mine", "lab-helper-pods", "lab-requests"]
+
+
+def test_the_experiments_of_lab_try_are_not_placed(tmp_path):
+    experiment = replace(load(tmp_path, build_range("shop"), build_pod("web", "shop")), places_pods=False)
+    assert placement.place(CLASS, experiment) is experiment

@@ -1,0 +1,112 @@
+"""How steps name objects, and in which namespaces they act on them."""
+
+from unittest.mock import Mock
+
+import pytest
+import yaml
+
+from lab.core.model import UsageError
+from lab.nodes.host import Completed
+from lab.stages import by_name
+from lab.stages.common.admissions import placement
+from lab.stages.common.contract import Setup
+from lab.workloads.steps.actions import execute
+from tests.stages.common.admissions.test_placement import (
+    build,
+    build_namespace,
+    build_reader,
+    build_settings,
+    load,
+)
+from tests.stages.requests.scenarios import UPSTREAM
+
+STEPS = by_name["steps"]
+TEAM = [build("LimitRange", "team", "team"), build("ResourceQuota", "team", "team"), build_namespace("team")]
+READERS = [build_reader("web", "shop"), build_reader("db", "data")]
+
+
+def plan(folder, objects, action):
+    cases = f'steps = [{{ name = "a", apply = ["web", "db"] }}, {{ name = "b", {action} }}]'
+    experiment = load(folder, *READERS, *objects, cases=cases)
+    STEPS.validate(Setup(experiment=experiment, cells=[UPSTREAM]))
+    return experiment
+
+
+def run_last_step(experiment, uids=()):
+    """Return the calls of kubectl that change something. ``uids`` has what `kubectl get` finds in each namespace."""
+
+    def call(verb, *args, **options):
+        found = dict(uids).get(args[2], "") if verb == "get" else ""
+        return Completed(exit_status=0, stdout=found, stderr="", seconds=0)
+
+    ctx = Mock(experiment=placement.place(STEPS, experiment))
+    ctx.kubectl.call.side_effect = call
+    ctx.kubectl.get_text.return_value = ""
+    execute(ctx, ctx.experiment.steps[-1])
+    return [call for call in ctx.kubectl.call.call_args_list if call.args[0] != "get"]
+
+
+def list_sent(experiment):
+    return [obj for call in run_last_step(experiment) for obj in yaml.safe_load_all(call.kwargs["stdin"])]
+
+
+@pytest.mark.parametrize(
+    ("action", "kinds", "earlier"),
+    [
+        ('delete = "team"', ["LimitRange", "ResourceQuota"], 3),
+        ('delete = "resourcequota/team"', ["ResourceQuota"], 3),
+        ('delete = "Namespace/team"', ["Namespace"], 3),
+        ('apply = "ResourceQuota/team"', ["ResourceQuota"], 2),
+        ('apply = "team"', ["Namespace", "LimitRange", "ResourceQuota"], 0),
+        ('apply = ["limitrange/team", "namespace/team"]', ["Namespace", "LimitRange"], 1),
+    ],
+)
+def test_a_step_acts_on_the_objects_that_it_names_and_the_stage_applies_the_others(tmp_path, action, kinds, earlier):
+    experiment = plan(tmp_path, TEAM, action)
+    assert [obj["kind"] for obj in list_sent(experiment)] == kinds
+    assert sum(len(experiment.cases[name].objects) for name in experiment.select_objects("steps")) == earlier
+
+
+@pytest.mark.parametrize(("text", "case"), [("pod/web", "web"), ("configmap/settings", "settings")])
+def test_the_kind_may_be_written_where_it_is_not_needed(tmp_path, text, case):
+    assert plan(tmp_path, [build_settings("")], f'delete = "{text}"').steps[-1].list_cases() == (case,)
+
+
+def test_a_wrong_kind_is_refused(tmp_path):
+    with pytest.raises(UsageError, match="unknown pod or object 'secret/team'"):
+        plan(tmp_path, TEAM, 'delete = "secret/team"')
+
+
+@pytest.mark.parametrize("action", ['apply = "settings"', 'delete = "settings"'])
+def test_a_step_acts_on_each_copy_of_an_object_without_a_namespace(tmp_path, action):
+    sent = list_sent(plan(tmp_path, [build_settings("")], action))
+    assert [obj["metadata"]["namespace"] for obj in sent] == ["shop", "data"]
+
+
+@pytest.mark.parametrize(
+    ("uids", "expected"),
+    [
+        ({"shop": "1", "data": "2"}, ["data", "shop"]),
+        (dict.fromkeys(["lab", "shop", "data"], "cluster-scoped"), ["lab"]),
+        ({}, ["lab"]),
+    ],
+)
+def test_a_patch_reaches_each_copy_once(tmp_path, uids, expected):
+    experiment = plan(tmp_path, [build_settings("")], 'patch = { object = "cm/settings", body = {} }')
+    assert [call.args[3] for call in run_last_step(experiment, uids)] == expected
+
+
+NAMESAKES = [build_settings("shop"), build_settings("data"), build("Secret", "settings", "shop")]
+
+
+@pytest.mark.parametrize(
+    "action", ['delete = "settings"', 'apply = "configmap/settings"', 'patch = { object = "cm/settings", body = {} }']
+)
+def test_a_step_cannot_name_two_objects_of_one_kind_and_name(tmp_path, action):
+    with pytest.raises(UsageError, match="ConfigMap settings is in shop and data"):
+        plan(tmp_path, NAMESAKES, action)
+
+
+@pytest.mark.parametrize("action", ['delete = "secret/settings"', 'patch = { object = "secrets/settings", body = {} }'])
+def test_it_can_name_another_kind_with_that_name(tmp_path, action):
+    assert len(run_last_step(plan(tmp_path, NAMESAKES, action))) == 1
