@@ -1,4 +1,4 @@
-"""Small experiments in which workloads of every kind meet Pod Security, a small node and one shortage of memory."""
+"""Small experiments in which workloads of every kind meet the policies of several namespaces and one shortage."""
 
 import random
 from dataclasses import dataclass
@@ -21,6 +21,11 @@ LEVELS = {
     "baseline": {"enforce": "baseline"},
     "restricted": {"enforce": "restricted", "enforce-version": "latest"},
 }
+POLICY_API = "admissionregistration.k8s.io/v1"
+ON_POD_CREATION = {
+    "resourceRules": [{"apiGroups": [""], "apiVersions": ["v1"], "operations": ["CREATE"], "resources": ["pods"]}]
+}
+LARGE_REQUEST = '[JSONPatch{op: "add", path: "/spec/containers/0/resources", value: {"requests": {"cpu": "3"}}}]'
 RESTRICTED = {
     "runAsNonRoot": True,
     "runAsUser": 1000,
@@ -96,6 +101,43 @@ def add_ending_container(workload):
     spec["containers"].append({"name": ENDING, **shared})
 
 
+def select_namespaces(rng, name, tier):
+    """Return one of the ways in which a binding can select the namespace of a tier, and no other."""
+    selectors = [
+        {"matchLabels": {"tier": f"{name}-{tier}"}},
+        {"matchExpressions": [{"key": "tier", "operator": "In", "values": [f"{name}-{tier}"]}]},
+        {"matchLabels": {"kubernetes.io/metadata.name": f"{name}-{tier}"}},
+    ]
+    return {"policyName": f"{name}-{tier}", "matchResources": {"namespaceSelector": rng.choice(selectors)}}
+
+
+def build_tiers(rng, name):
+    """Return the Namespaces, policies and workloads of two tiers. One demands limits, and one adds a large request."""
+    demand = {"validations": [{"expression": "object.spec.containers.all(c, has(c.resources.limits))"}]}
+    mutation = {"patchType": "JSONPatch", "jsonPatch": {"expression": LARGE_REQUEST}}
+    enlarge = {"reinvocationPolicy": "Never", "mutations": [mutation]}
+    namespaces = []
+    policies = []
+    for tier, kind, rules, actions in (
+        ("guarded", "ValidatingAdmissionPolicy", demand, {"validationActions": ["Deny"]}),
+        ("enlarged", "MutatingAdmissionPolicy", enlarge, {}),
+    ):
+        namespace = build_object("v1", "Namespace", f"{name}-{tier}")
+        namespace["metadata"]["labels"] = {"tier": f"{name}-{tier}"}
+        namespaces.append(namespace)
+        spec = {"matchConstraints": ON_POD_CREATION, **rules}
+        binding = select_namespaces(rng, name, tier) | actions
+        policies.append(build_object(POLICY_API, kind, f"{name}-{tier}", spec=spec))
+        policies.append(build_object(POLICY_API, f"{kind}Binding", f"{name}-{tier}", spec=binding))
+    limited = {"resources": {"limits": {"memory": "32Mi"}}}
+    roles = [("unlimited", "guarded", {}), ("limited", "guarded", limited), ("grown", "enlarged", {})]
+    workloads = [
+        build_workload(rng.choice(["Pod", "Deployment", "Job"]), f"{name}-{role}", f"{name}-{tier}", build_spec(app))
+        for role, tier, app in roles
+    ]
+    return namespaces, policies, workloads
+
+
 def build_folder(rng, number):
     name = f"s{number:02}"
     namespaces = []
@@ -119,7 +161,8 @@ def build_folder(rng, number):
         build_workload("DaemonSet", f"{name}-agent", f"{name}-baseline", build_spec()),
         build_workload(rng.choice(others), f"{name}-newcomer", f"{name}-open", build_spec()),
     ]
-    return StepsFolder(name, namespaces, objects, early, late, victim=f"{name}-victim")
+    tiers, policies, selected = build_tiers(rng, name)
+    return StepsFolder(name, namespaces + tiers, objects + policies, early + selected, late, victim=f"{name}-victim")
 
 
 def generate(seed, count):

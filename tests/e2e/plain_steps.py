@@ -2,10 +2,12 @@
 
 import copy
 import json
+import time
 from dataclasses import dataclass
 
 from lab.kubernetes.contract import KUBELET_URL, PROJECT_FOLDER
 from lab.nodes.host import Command
+from lab.stages.common.collecting.context import POLICY_S
 from lab.workloads.steps.hog import READ_SUMMARY
 from tests.e2e.generated_folders import KINDS, get_name, get_pod_spec
 from tests.e2e.generated_steps import TARGET_MIB, VICTIM_MIB
@@ -97,6 +99,8 @@ def collect_fates(cluster, folder):
         "the ServiceAccounts",
         lambda: names - {account["metadata"]["namespace"] for account in list_objects(cluster, "serviceaccounts")},
     )
+    # No status says when the API server has loaded a policy.
+    time.sleep(POLICY_S)
     fates = start(cluster, folder.early, folder.victim)
 
     def list_unknown_usage():
@@ -116,4 +120,7 @@ def collect_fates(cluster, folder):
     cluster.kubectl.call("delete", ",".join(reversed(KINDS)), "-A", "--all", "--wait=false")
     cluster.node.host.run(Command(argv=("systemctl", "stop", "plain-hog")))
     wait_for_deletion(cluster)
+    # The lab must create all of these itself.
+    everything = {"apiVersion": "v1", "kind": "List", "items": folder.objects + folder.namespaces}
+    cluster.kubectl.call("delete", "-f", "-", stdin=json.dumps(everything), timeout_s=120)
     return fates

@@ -22,7 +22,7 @@ pytestmark = [pytest.mark.scenario, pytest.mark.ci]
 FOLDERS = generate(SEED, 5)
 IN_CI = FOLDERS[:2]
 PLAN = build_plan("steps")
-CAUSE = re.compile(r'violates PodSecurity "\w+|Insufficient \w+')
+CAUSE = re.compile(r'violates PodSecurity "\w+|ValidatingAdmissionPolicy|Insufficient \w+')
 
 
 def list_claims(folder, fates):
@@ -93,4 +93,6 @@ def test_each_pod_is_admitted_scheduled_and_evicted_as_in_a_plain_cluster(cluste
     assert not faults, "\n".join([f"LAB_TEST_SEED={SEED}", *faults])
     reached = {(fate.is_admitted, fate.is_scheduled, fate.is_evicted) for fate in fates.values()}
     assert len(reached) == 4
+    selected = [fates[f"{folder.name}-{role}"] for role in ("unlimited", "limited", "grown")]
+    assert [(fate.is_admitted, fate.is_scheduled) for fate in selected] == [(False, False), (True, True), (True, False)]
     assert [fates[get_name(workload)].is_scheduled for workload in folder.late] == [True, False]
