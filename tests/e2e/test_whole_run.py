@@ -81,3 +81,15 @@ def test_gc_cleans_up_after_a_killed_run_and_missing_completes_it(start, cache, 
     out, _ = finished.communicate()
     assert finished.returncode == 0, out
     assert [attempt.stage for attempt in store.attempts()] == ["class", "kernel"]
+
+
+@pytest.mark.scenario
+def test_the_policies_of_a_namespace_judge_only_its_pods_as_they_are_written(start, tmp_path):
+    """The lab's image and network break these policies, and one pod without a namespace has to run beside them."""
+    experiment = ROOT / "tests/released/0.19.0"
+    out, _ = start("run", str(experiment), "--quick").communicate()
+
+    claims = history.read(experiment / "CLAIM.md")
+    readings = [read(attempt, claims) for attempt in Store(tmp_path).attempts(quick=True)]
+    verdicts = [judgement.verdict for reading in readings for judgement in reading.judgements]
+    assert verdicts == ["HELD"] * len(claims.claims), out
