@@ -439,3 +439,11 @@ def test_a_report_gives_the_reason_of_the_cluster_once_for_each_pod():
     assert str(rows).count("Insufficient memory") == 1
     assert " ".join(remarks.list_failures(analysis)).count("Insufficient memory") == 1
     assert sum("Insufficient memory" in judgement.reason for judgement in readings[0].judgements) > 1
+
+
+@pytest.mark.parametrize(("pod", "reason"), [("foreign", "ValidatingAdmissionPolicy"), ("large", "exceeded quota")])
+def test_each_refused_pod_of_a_step_has_its_own_reason(pod, reason):
+    attempts = {attempt.stage: attempt for attempt in Store(ROOT / "tests/released/0.19.0/results").attempts()}
+    (judgement,) = judge(f"'{pod}' not in steps.label.evicted", raw=attempts["steps"].raw())
+    assert judgement.verdict is Verdict.UNKNOWN
+    assert reason in judgement.reason

@@ -71,13 +71,18 @@ def find_absences(raw: Raw, tables: Sequence[JSON], results: StepResults) -> Abs
 
 
 def _explain_refusal(raw: Raw, table: JSON, step: StepResult, started: set[str]) -> dict[str, Absence]:
-    """A step also applies other objects. Only the dry run of a manifest, or the message, shows that one is a pod."""
+    """A step also applies other objects. Only the dry run of a manifest, or the message, shows that one is a pod.
+
+    The step's message is that of its first refusal, so any further pod needs the reason from its own dry run.
+    """
     admissions = read_admissions(raw)
     absences = {}
     for name in to_tuple(table.get("apply")):
-        is_pod = name in admissions or re.search(rf'(pods|Pod) "{re.escape(name)}"', step.message)
-        reason = f"step {step.name} was refused: {step.message}"
-        absences[name] = Absence(reason=reason, is_unstarted=bool(is_pod) and name not in started)
+        is_named = bool(re.search(rf'(pods|Pod) "{re.escape(name)}"', step.message))
+        rejection = admissions[name].rejection if name in admissions and not is_named else ""
+        reason = f"step {step.name} was refused: {rejection or step.message}"
+        is_pod = is_named or name in admissions
+        absences[name] = Absence(reason=reason, is_unstarted=is_pod and name not in started)
     return absences
 
 

@@ -42,6 +42,8 @@ class Admission:
     rollout: str = ""
     """A sentence on whether a rollout fits into the ResourceQuotas, if the pod belongs to a Deployment."""
     is_rollout_stuck: bool = False
+    rejection: str = ""
+    """The API server's reason, if it rejected the pod."""
     owner_rejection: str = ""
     """The API server's error for the pod's owner, such as its Deployment, or an empty string if there was none.
 
@@ -111,6 +113,7 @@ def read_admissions(raw: Raw) -> dict[str, Admission]:
                 replicas=record.get("replicas", replicas),
                 rollout=rollouts.get(record["pod"], ""),
                 is_rollout_stuck=record["pod"] in stuck,
+                rejection=_read_rejection(response),
                 owner_rejection=_read_rejection(record.get("owner")),
             )
     return admissions
