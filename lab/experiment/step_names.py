@@ -1,4 +1,4 @@
-"""Let ``apply`` and ``delete`` of a step name any pod or object as ``KIND/NAME``, such as ``resourcequota/team-a``.
+"""Let a step name any pod or object as ``KIND/NAME``, such as ``resourcequota/team-a``.
 
 Objects that share a name are one case. A step that names one of them gets a case with only that object.
 """
@@ -15,6 +15,7 @@ from lab.experiment.model import Experiment
 from lab.experiment.schema import to_tuple
 
 ACTIONS = ("apply", "delete")
+POD_ACTIONS = ("exec", "patch", "resize")
 
 
 def resolve_names(experiment: Experiment) -> Experiment:
@@ -27,6 +28,9 @@ def resolve_names(experiment: Experiment) -> Experiment:
             resolved = tuple(_resolve(name, cases, experiment) for name in names)
             if resolved != names:
                 table[action] = list(resolved)
+        for action in table.keys() & POD_ACTIONS:
+            if pod := _find_pod(table[action].get("pod") or "", experiment):
+                table[action] = table[action] | {"pod": pod}
     if tables == experiment.step_tables and cases.keys() == experiment.cases.keys():
         return experiment
     applied = {name for table in tables for name in to_tuple(table.get("apply"))}
@@ -42,6 +46,13 @@ def resolve_names(experiment: Experiment) -> Experiment:
     return replace(experiment, cases=cases, step_tables=tables, stages=stages)
 
 
+def _find_pod(text: str, experiment: Experiment) -> str:
+    """Return ``web`` for ``pod/web``, or for ``deployment/web`` if that is its kind. Otherwise return no name."""
+    kind, _, name = text.partition("/")
+    is_own_kind = kind.lower() in ("pod", experiment.kinds.get(name, "Pod").lower())
+    return name if name in experiment.pods and is_own_kind else ""
+
+
 def _resolve(text: str, cases: dict[str, Case], experiment: Experiment) -> str:
     """Return the case for a name in a step, and add it to ``cases`` if it is only a part of one."""
     kind, _, name = text.partition("/")
@@ -52,7 +63,7 @@ def _resolve(text: str, cases: dict[str, Case], experiment: Experiment) -> str:
     if qualified in cases:
         return qualified
     if name in experiment.pods:
-        return name if kind in ("pod", experiment.kinds.get(name, "").lower()) else text
+        return _find_pod(text, experiment) or text
     if name not in cases or experiment.is_built_in(name):
         return text
     everything = experiment.list_objects(name)

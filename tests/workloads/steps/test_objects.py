@@ -110,3 +110,15 @@ def test_a_step_cannot_name_two_objects_of_one_kind_and_name(tmp_path, action):
 @pytest.mark.parametrize("action", ['delete = "secret/settings"', 'patch = { object = "secrets/settings", body = {} }'])
 def test_it_can_name_another_kind_with_that_name(tmp_path, action):
     assert len(run_last_step(plan(tmp_path, NAMESAKES, action))) == 1
+
+
+@pytest.mark.parametrize(
+    "action",
+    [
+        'exec = { pod = "pod/web", command = "true" }',
+        'patch = { pod = "Pod/web", body = {} }',
+        'resize = { pod = "pod/web", limits = { cpu = "1" } }',
+    ],
+)
+def test_an_action_on_a_pod_accepts_its_kind(tmp_path, action):
+    assert list(plan(tmp_path, [], action).steps[-1].list_cases()) == ["web"]
