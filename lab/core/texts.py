@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import base64
 import os
 import re
 import stat
@@ -144,3 +145,11 @@ def _escape(character: str) -> str:
     if is_surrogate:
         return "\ufffd"
     return character.encode("unicode_escape").decode()
+
+
+def decode_base64(text: str) -> bytes | None:
+    """Decode a value of a Secret's ``data``, which may have line breaks. Return None if it is invalid."""
+    try:
+        return base64.b64decode("".join(text.splitlines()), validate=True)
+    except ValueError:
+        return None

@@ -8,29 +8,32 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 
 from lab.core.model import JSON
+from lab.core.texts import decode_base64
 from lab.experiment.cases import Case
 from lab.experiment.namespaces import get_written_namespace
 from lab.experiment.schema import NAMESPACE
-from lab.manifest.workloads import SERVICE
+from lab.manifest.workloads import SERVICE, get_mapping
 
 _END = r"(?![\w-]|\.\w)"
 _QUOTE = r"""\\*["']"""
+_HOST = re.compile(rf"(?<![\w-])(?:(?P<name>[\w-]+)\.)?lab(?P<domain>\.svc\b|{_END})")
 _REFERENCES = (
-    r"(?P<name>[\w-]*)\.lab\.svc\b",
     rf"system:serviceaccounts?:lab{_END}(?::(?P<name>[\w.-]+))?",
     # A subject or the Service of a webhook. The keys are sorted.
     r'(?:"name": "(?P<name>[\w.-]+)", )?"namespace": "lab"',
     r'"namespaces": \[[^\]]*"lab"|"kubernetes.io/metadata.name"(?:: |[^{}]*"values": \[[^\]]*)"lab"',
     rf"(?:request|metadata)\.namespace *(?:[!=]= *|in *\[[^\]]*){_QUOTE}lab{_QUOTE}",
-    rf'\b(?:ns|namespaces?)/lab{_END}|(?<![\w-])(?:-n|--namespace)(?:[ =]|", ")lab{_END}|/pods/lab_',
+    rf'\b(?:ns|namespaces?)/lab{_END}|/pods/lab_|(?:--namespace[ =]|"(?:-n|--namespace)", )(?:{_QUOTE})?lab{_END}',
+    # Other commands, such as `grep -n`, have that flag too.
+    rf"\bkubectl\b[^|;&]*? (?P<flag>(?:-n[ =]?|ns |namespace )(?:{_QUOTE})?lab){_END}",
 )
 
 
 def find_reference(cases: Mapping[str, Case], steps: Sequence[JSON]) -> str:
-    """Return a text of the manifests or steps that refers to ``lab``, such as ``db.lab.svc``, or an empty string.
+    """Return a text that refers to ``lab`` and its place, as in ``db.lab.svc in pod web``, or an empty string.
 
     A text does not count if no manifest names another namespace, or if it is about a manifest that names ``lab``.
     """
@@ -40,21 +43,43 @@ def find_reference(cases: Mapping[str, Case], steps: Sequence[JSON]) -> str:
     if all(namespace in ("", NAMESPACE) for _, namespace in written):
         return ""
     in_lab = {name for name, namespace in written if namespace == NAMESPACE}
-    services = [re.escape(obj["metadata"]["name"]) for obj in objects if obj["kind"] == SERVICE]
-    patterns = [*_REFERENCES, *(rf"(?<![\w-])(?P<name>{name})\.lab{_END}" for name in services)]
-    text = json.dumps([*_list_contents(cases), *steps], sort_keys=True, default=str)
-    for pattern in patterns:
-        for match in re.finditer(pattern, text):
+    services = {obj["metadata"]["name"] for obj in objects if obj["kind"] == SERVICE}
+    for place, content in _list_contents(cases, steps):
+        text = _to_text(content)
+        matches = [match for match in _HOST.finditer(text) if _names_service(match, services)]
+        matches += [match for pattern in _REFERENCES for match in re.finditer(pattern, text)]
+        for match in matches:
             if match.groupdict().get("name") not in in_lab:
-                return match[0].replace("\\", "")
+                unquoted = re.sub(_QUOTE, "", match.groupdict().get("flag") or match[0])
+                return f"{unquoted} in {place}"
     return ""
 
 
-def _list_contents(cases: Mapping[str, Case]) -> Iterator[object]:
-    """Yield the specs of the pods, and the objects without their metadata. Every key becomes a string."""
-    for case in cases.values():
-        contents = [case.spec, *({**obj, "metadata": None} for obj in case.objects)]
-        yield json.loads(json.dumps(contents, default=str, skipkeys=True))
+def _to_text(content: object) -> str:
+    """Return JSON with sorted keys, and with a space for each line break or tab in a string."""
+    with_string_keys = json.loads(json.dumps(content, default=str, skipkeys=True))
+    return re.sub(r"\\[nrt]", " ", json.dumps(with_string_keys, sort_keys=True))
+
+
+def _names_service(host: re.Match[str], services: Collection[str]) -> bool:
+    """Return whether a host name resolves in ``lab``. A search domain, or ``$(NAME).lab.svc``, can mean any Service."""
+    if host["name"]:
+        return host["name"] in services
+    return bool(host["domain"] and services)
+
+
+def _list_contents(cases: Mapping[str, Case], steps: Sequence[JSON]) -> Iterator[tuple[str, object]]:
+    """Yield the specs of the pods, the objects without their metadata, and the steps, each after its description."""
+    for name, case in cases.items():
+        yield f"pod {name}", case.spec
+        for obj in case.objects:
+            place = f"{obj['kind']} {obj['metadata']['name']}"
+            yield place, {**obj, "metadata": None}
+            if obj["kind"] == "Secret":
+                values = [decode_base64(str(value)) for value in get_mapping(obj, "data").values()]
+                yield place, [value.decode(errors="replace") for value in values if value]
+    for step in steps:
+        yield f"step {step.get('name')}", step
 
 
 def format_warning(reference: str) -> str:

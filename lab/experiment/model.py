@@ -72,7 +72,7 @@ class Experiment:
     places_pods: bool = False
     """Whether each stage puts the manifests into the namespaces that they name. `lab try` has done that beforehand."""
     lab_reference: str = ""
-    """A text such as ``db.lab.svc``, because of which all pods run in ``lab`` although they name other namespaces."""
+    """A text such as ``db.lab.svc in pod web``, because of which all pods run in ``lab``, whichever they name."""
     placement: Placement = field(default_factory=Placement)
     """The namespaces in one stage. The experiment as it is loaded has all manifests in ``lab``, as stamps hash them."""
     unplaced: Experiment | None = field(default=None, repr=False)

@@ -1,5 +1,7 @@
 """Which texts show that an experiment expects its pods in the namespace lab."""
 
+import base64
+
 import pytest
 
 from tests.stages.common.admissions.test_placement import build, build_binding, build_pod, load
@@ -17,6 +19,10 @@ def build_role_binding(subject):
         ("db.lab.svc.cluster.local", True),
         ("postgres://db.lab:5432", True),
         ("db-0.db.lab", True),
+        ("servers:\ndb.lab.svc", True),
+        ("$(SERVICE).lab.svc", True),
+        ("lab.svc.cluster.local", True),
+        ("metrics.lab.svc:9090", False),
         ("db.shop.svc", False),
         ("shop.home.lab", False),
         ("db.lab.example.com", False),
@@ -37,6 +43,11 @@ def test_a_host_name(tmp_path, text, is_reference):
         ('exec = { node = true, command = "ls /var/log/pods/lab_web_*" }', True),
         ('exec = { node = true, command = "k3s kubectl get pods -n lab" }', True),
         ('exec = { node = true, command = ["k3s", "kubectl", "--namespace", "lab"] }', True),
+        ("""exec = { node = true, command = 'kubectl get pods -n "lab"' }""", True),
+        ('exec = { node = true, command = "kubectl -nlab get pods" }', True),
+        ('exec = { node = true, command = "kubectl label ns lab tier=prod" }', True),
+        ('exec = { node = true, command = "kubectl get pods | grep -n lab" }', False),
+        ('exec = { node = true, command = "echo -n lab" }', False),
         ('patch = { object = "namespace/lab-2", body = {} }', False),
         ('exec = { node = true, command = "ls /opt/lab" }', False),
     ],
@@ -63,3 +74,19 @@ def test_an_object(tmp_path, objects, is_reference):
 
 def test_nothing_is_said_if_no_manifest_names_another_namespace(tmp_path):
     assert load(tmp_path, build_pod("web", "", {"args": ["db.lab.svc"]})).warnings == ()
+
+
+@pytest.mark.parametrize(
+    ("obj", "words"),
+    [
+        (
+            build("Secret", "url", "shop") | {"data": {"url": base64.b64encode(b"pg://me:pw@db.lab.svc/x").decode()}},
+            "(db.lab.svc in Secret url)",
+        ),
+        (build_role_binding({"name": "ci", "namespace": "lab"}), "(name: ci, namespace: lab in RoleBinding readers)"),
+        (build_pod("job", "shop", {"args": ["kubectl --token=pw get pods -n lab"]}), "(-n lab in pod job)"),
+    ],
+)
+def test_the_warning_says_where_the_reference_is(tmp_path, obj, words):
+    (warning,) = load(tmp_path, DB, obj).warnings
+    assert words in warning

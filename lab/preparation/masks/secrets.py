@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import base64
 import re
 from collections.abc import Callable, Iterable, Iterator
 from typing import Any
 
 from lab.core.masks import format_mask
 from lab.core.model import JSON, UsageError
+from lab.core.texts import decode_base64
 from lab.experiment.schema import Patch
 from lab.manifest.workloads import drop_nulls, get_mapping
 
@@ -34,7 +34,7 @@ def validate_values(objects: Iterable[JSON]) -> None:
         subject = f"Secret {name}: {field}.{key}"
         if not isinstance(value, str):
             raise UsageError(f"{subject} is not a string: put it in quotes")
-        if field == "data" and _decode_base64(value) is None:
+        if field == "data" and decode_base64(value) is None:
             raise UsageError(f"{subject} is not base64: encode it, or use stringData")
 
 
@@ -42,7 +42,7 @@ def list_values(objects: Iterable[JSON]) -> Iterator[tuple[str, bytes]]:
     """Yield ``SECRET/KEY`` and the value for every entry. A malformed one counts as written: errors quote it."""
     for name, field, key, value in _list_entries(objects):
         text = str(value)
-        decoded = _decode_base64(text) if field == "data" else None
+        decoded = decode_base64(text) if field == "data" else None
         yield f"{name}/{key}", decoded or text.encode(errors="replace")
 
 
@@ -53,13 +53,6 @@ def _list_entries(objects: Iterable[JSON]) -> Iterator[tuple[str, str, str, Any]
         for field in SECRET_FIELDS:
             for key, value in get_mapping(secret, field).items():
                 yield name, field, key, value
-
-
-def _decode_base64(text: str) -> bytes | None:
-    try:
-        return base64.b64decode("".join(text.splitlines()), validate=True)
-    except ValueError:
-        return None
 
 
 def find_patched_secret(patch: Patch) -> str | None:
