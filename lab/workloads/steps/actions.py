@@ -9,17 +9,17 @@ from functools import partial
 from typing import Any
 
 from lab.core.formatting import group_pairs
-from lab.core.model import WaitTimeout
+from lab.core.model import CommandError, WaitTimeout
 from lab.experiment.schema import NAMESPACE, Resize, Step, to_tuple
 from lab.experiment.substitution.table import NODE
 from lab.kubernetes.client.status import ABSENT, Status, read_status
-from lab.nodes.host import Command, Deadline, put_texts
+from lab.nodes.host import Command, Completed, Deadline, put_texts
 from lab.stages.common.admissions.namespace_labels import lift_pod_security
 from lab.stages.common.admissions.records import STATIC_PREFIX, format_static_pod
 from lab.stages.common.admissions.requests import wait_for_namespace
 from lab.stages.common.collecting.context import StageContext, poll
 from lab.workloads.steps import hog, objects
-from lab.workloads.steps.answers import ActionResult, combine_responses
+from lab.workloads.steps.answers import NO_NAMESPACE, ActionResult, combine_responses
 from lab.workloads.steps.commands import change_pod, run_command, send_patch
 from lab.workloads.steps.components import list_restarts, restart_components
 
@@ -54,13 +54,23 @@ def _apply(ctx: StageContext, names: Sequence[str]) -> ActionResult:
         if ctx.experiment.cases[name].static:
             _start_static_pod(ctx, name)
         elif name in ctx.experiment.pods:
-            create = partial(ctx.create_pod, name)
-            completed.append(wait_for_namespace(create))
+            completed.append(_create_pod(ctx, name))
         else:
             completed += objects.apply_others(ctx, name)
             # A later pod of the same step must be subject to the policy.
             ctx.wait_for_policies([name])
     return combine_responses(completed)
+
+
+def _create_pod(ctx: StageContext, name: str) -> Completed:
+    """Return the response to a new pod. If an earlier step has deleted its namespace, that is the refusal."""
+    try:
+        return wait_for_namespace(partial(ctx.create_pod, name))
+    except CommandError:
+        result = ctx.kubectl.call("get", "namespace", ctx.experiment.cases[name].namespace, check=False)
+        if NO_NAMESPACE not in result.stderr:
+            raise
+        return result
 
 
 def _locate_manifest(ctx: StageContext, name: str) -> str:

@@ -12,6 +12,8 @@ from lab.preparation.masks.masking import Masker
 
 UNSUPPORTED = ("no matches for kind", "field not declared in schema")
 """Responses of an API server that lacks a kind or a field. kubectl prints them without a status reason."""
+NO_NAMESPACE = "Error from server (NotFound): namespaces "
+"""The only refusal with the status 404. kubectl does not print the Status, whose details have the resource."""
 MAX_OUTPUT_CHARS = 65536
 
 
@@ -43,7 +45,7 @@ def combine_responses(completed: Sequence[Completed]) -> ActionResult:
     if not completed:
         return ActionResult()
     for result in completed:
-        if not any(text in result.stderr for text in UNSUPPORTED):
+        if not any(text in result.stderr for text in (*UNSUPPORTED, NO_NAMESPACE)):
             require_response(result)
     rejections = [result for result in completed if result.exit_status != 0]
     first = rejections[0] if rejections else completed[0]

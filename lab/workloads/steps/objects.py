@@ -44,9 +44,18 @@ def delete(ctx: StageContext, name: str, *, until_gone: bool) -> Completed:
     flags = ["--ignore-not-found", "--wait=false"] if is_namespace else ["--ignore-not-found"]
     manifest = yaml.safe_dump_all(objects, sort_keys=False)
     result = ctx.kubectl.call("delete", *flags, "-f", "-", stdin=manifest, check=False)
-    if is_namespace and until_gone and not result.exit_status:
-        _wait_for_end(ctx, objects[0]["metadata"]["name"])
+    if is_namespace and not result.exit_status:
+        _delete_pods_without_grace_period(ctx, objects[0]["metadata"]["name"])
+        if until_gone:
+            _wait_for_end(ctx, objects[0]["metadata"]["name"])
     return result
+
+
+def _delete_pods_without_grace_period(ctx: StageContext, namespace: str) -> None:
+    """The lab's default grace period is 0, so the namespace controller would remove pods that are still running."""
+    pods = ctx.list_pods(namespace)
+    if names := [name for name, pod in pods.items() if pod["spec"].get("terminationGracePeriodSeconds") == 0]:
+        ctx.kubectl.request_deletion(namespace, names)
 
 
 def _wait_for_end(ctx: StageContext, namespace: str) -> None:

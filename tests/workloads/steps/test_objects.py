@@ -5,7 +5,7 @@ from unittest.mock import Mock
 import pytest
 import yaml
 
-from lab.core.model import UsageError
+from lab.core.model import CommandError, UsageError
 from lab.nodes.host import Completed
 from lab.stages import by_name
 from lab.stages.common.admissions import placement
@@ -42,6 +42,7 @@ def run_last_step(experiment, uids=()):
     ctx = Mock(experiment=placement.place(STEPS, experiment))
     ctx.kubectl.call.side_effect = call
     ctx.kubectl.get_text.return_value = ""
+    ctx.list_pods.return_value = {}
     execute(ctx, ctx.experiment.steps[-1])
     return [call for call in ctx.kubectl.call.call_args_list if call.args[0] != "get"]
 
@@ -122,3 +123,28 @@ def test_it_can_name_another_kind_with_that_name(tmp_path, action):
 )
 def test_an_action_on_a_pod_accepts_its_kind(tmp_path, action):
     assert list(plan(tmp_path, [], action).steps[-1].list_cases()) == ["web"]
+
+
+def test_the_pods_of_a_deleted_namespace_stay_listed_until_they_have_stopped(tmp_path):
+    experiment = plan(tmp_path, [build_namespace("shop")], 'delete = "shop", until_gone = false, until = "5 s"')
+    ctx = Mock(experiment=placement.place(STEPS, experiment))
+    ctx.kubectl.call.return_value = Completed(exit_status=0, stdout="", stderr="", seconds=0)
+    periods = {"web": 0, "patient": 30}
+    ctx.list_pods.return_value = {name: {"spec": {"terminationGracePeriodSeconds": periods[name]}} for name in periods}
+
+    execute(ctx, ctx.experiment.steps[-1])
+
+    ctx.kubectl.request_deletion.assert_called_once_with("shop", ["web"])
+
+
+def test_a_pod_is_refused_if_its_namespace_is_gone_but_not_after_another_error(tmp_path):
+    ctx = Mock(experiment=placement.place(STEPS, plan(tmp_path, [], 'apply = "web"')))
+    ctx.create_pod.side_effect = CommandError("no verdict")
+    gone = 'Error from server (NotFound): namespaces "shop" not found'
+    ctx.kubectl.call.return_value = Completed(exit_status=1, stdout="", stderr=gone, seconds=0)
+    answer, _ = execute(ctx, ctx.experiment.steps[-1])
+    assert (answer.exit, answer.text) == (1, gone)
+
+    ctx.kubectl.call.return_value = Completed(exit_status=0, stdout="shop Active", stderr="", seconds=0)
+    with pytest.raises(CommandError, match="no verdict"):
+        execute(ctx, ctx.experiment.steps[-1])
