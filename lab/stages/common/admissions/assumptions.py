@@ -21,6 +21,8 @@ from lab.stages.common.admissions import residents
 from lab.stages.common.admissions.residents import WORKLOAD_COUNT, Resident, ResidentObject, ResidentPod
 from lab.stages.common.pod_use import StagePods
 
+DEFAULT = "default"
+"""Where kubectl puts a manifest without a namespace, unless it is told otherwise."""
 Substitutions = dict[str, dict[Substitution, list[str]]]
 
 
@@ -39,7 +41,10 @@ def assume_for_pod(
     # Pods share a quota, and find each other by a short name, only within one namespace.
     needs_others = bool(services) or any(policy.counted and not policy.written for policy in policies)
     others = [*services, *(other for other in pods if not other.is_templated)] if needs_others else []
-    namespaces = list_assumable(policies) or list_assumable(referenced) or list_assumable(others)
+    neighbours = list_assumable(others)
+    if DEFAULT in neighbours:
+        neighbours = [DEFAULT]
+    namespaces = list_assumable(policies) or list_assumable(referenced) or neighbours
     return namespaces[0] if len(namespaces) == 1 else NAMESPACE
 
 
@@ -56,7 +61,8 @@ def assume_for_object(obj: ResidentObject, pods: Sequence[ResidentPod], objects:
 def reaches(obj: ResidentObject, pod: ResidentPod, objects: Sequence[ResidentObject]) -> bool:
     """Return whether one of a stage's ``objects`` is meant to affect a pod, or to be found by it."""
     is_selected = obj.kind == SERVICE and selects(obj.manifest, pod.labels)
-    if not (obj.kind in NAMESPACED_KINDS or pod.refers_to(obj) or is_selected):
+    is_used = pod.refers_to(obj) or any(policy.parameter_kind == obj.kind for policy in objects)
+    if not (obj.kind in NAMESPACED_KINDS or is_used or is_selected):
         return False
     if obj.written and pod.written:
         return obj.written == pod.written
@@ -66,7 +72,7 @@ def reaches(obj: ResidentObject, pod: ResidentPod, objects: Sequence[ResidentObj
         return True
     if obj.is_policy:
         return list_assumable(other for other in objects if other.is_policy) == [obj.written]
-    return pod.refers_to(obj) and _is_only_candidate(obj, objects)
+    return is_used and _is_only_candidate(obj, objects)
 
 
 def _is_only_candidate(obj: ResidentObject, objects: Sequence[ResidentObject]) -> bool:
@@ -167,4 +173,4 @@ def list_substitutions(stage: StagePods, experiment: Experiment) -> Substitution
 
 def _is_assumed(policy: ResidentObject, pod: ResidentPod) -> bool:
     is_half_named = bool(policy.written) != bool(pod.written)
-    return is_half_named and (policy.written or pod.written) not in ("default", NAMESPACE)
+    return is_half_named and (policy.written or pod.written) not in (DEFAULT, NAMESPACE)

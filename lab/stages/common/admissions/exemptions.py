@@ -30,12 +30,18 @@ _IS_HELPER = (
     f"has(request.name) && request.name in {HELPER_PODS}"
 )
 _HAS_MANAGER = "has(request.options) && request.options != null && has(request.options.fieldManager)"
+_NOT_IN_SHELTER = {"key": "kubernetes.io/metadata.name", "operator": "NotIn", "values": [SECOND_SHELTER]}
 _NEVER = {"name": "lab-no-server", "expression": "false"}
 
 
 def load_objects(manifest: str) -> list[JSON]:
     """Return the documents of a manifest."""
     return [obj for obj in yaml.load_all(manifest, Loader=yaml.CSafeLoader) if obj]
+
+
+def get_parameter_kind(obj: Object) -> str:
+    """Return ``spec.paramKind.kind`` of an admission policy, or an empty string."""
+    return str(get_mapping(get_mapping(obj, "spec"), "paramKind").get("kind") or "")
 
 
 def exempt(manifest: str, idle_webhooks: Collection[str] = ()) -> str:
@@ -45,6 +51,8 @@ def exempt(manifest: str, idle_webhooks: Collection[str] = ()) -> str:
     for obj in objects:
         if obj["kind"] in ADMISSION_KINDS:
             obj["spec"] = _add_conditions(get_mapping(obj, "spec"), _build_conditions(obj["kind"]))
+            if get_parameter_kind(obj):
+                obj["spec"] = _exclude_shelter(obj["spec"])
             is_changed = True
         elif obj["kind"].endswith("WebhookConfiguration"):
             webhooks = []
@@ -54,6 +62,14 @@ def exempt(manifest: str, idle_webhooks: Collection[str] = ()) -> str:
             obj["webhooks"] = webhooks
             is_changed = True
     return yaml.safe_dump_all(objects, sort_keys=False) if is_changed else manifest
+
+
+def _exclude_shelter(spec: JSON) -> JSON:
+    """Missing parameters can deny a pod before any match condition is evaluated, but not before a selector is."""
+    constraints = get_mapping(spec, "matchConstraints")
+    selector = get_mapping(constraints, "namespaceSelector")
+    selector = {**selector, "matchExpressions": [*list_mappings(selector, "matchExpressions"), _NOT_IN_SHELTER]}
+    return spec | {"matchConstraints": {**constraints, "namespaceSelector": selector}}
 
 
 def _build_conditions(kind: str) -> list[JSON]:

@@ -24,7 +24,7 @@ from lab.experiment.schema import NAMESPACE, to_tuple
 from lab.experiment.services import selects
 from lab.manifest.workloads import NAMESPACED_KINDS, SERVICE, Object, get_mapping, list_mappings
 from lab.stages.common.admissions import assumptions, residents
-from lab.stages.common.admissions.exemptions import POLICY_GROUP
+from lab.stages.common.admissions.exemptions import POLICY_GROUP, get_parameter_kind
 from lab.stages.common.admissions.residents import ResidentObject, ResidentPod
 from lab.stages.common.pod_use import StagePods
 
@@ -133,8 +133,10 @@ def _build_placement(layout: _StageLayout) -> Placement:
 
 
 def _restricts_system(experiment: Experiment) -> bool:
-    """Return whether a LimitRange, a quota or Pod Security labels of the user may be in kube-system in any stage."""
+    """Return whether any stage may have a policy for kube-system from which no match condition exempts a pod."""
     objects = experiment.index_objects()
+    if any(map(get_parameter_kind, objects.values())):
+        return True
     has_policy = any(kind in NAMESPACED_KINDS for kind, _ in objects)
     return ("Namespace", SYSTEM) in objects or (has_policy and SYSTEM in experiment.named_namespaces)
 
@@ -186,9 +188,39 @@ def describe_differences(stage: StagePods, experiment: Experiment) -> list[str]:
                 lines.append(f"{fact} {obj.kind} {obj.name} treats each as a pod of that namespace: {remedy}")
         if namespace in layout.list_deleted_namespaces():
             lines.append(f"{fact} deleting that Namespace also deletes each: {remedy}")
+    lines += _describe_separated_services(layout) + _describe_kept_claims(layout)
     if experiment.lab_reference:
         lines += [f"all pods run in lab, so {text}" for text in _describe_shared_namespace(layout)]
     return lines
+
+
+def _describe_separated_services(layout: _StageLayout) -> list[str]:
+    """Return a warning for each Service that a pod may expect in its own namespace, since one of them names none."""
+    services = [obj for obj in layout.objects if obj.kind == SERVICE and layout.experiment.uses_services]
+    lines = []
+    for service in services:
+        namesakes = [other for other in services if other.name == service.name]
+        namespaces = {namespace for other in namesakes for namespace in layout.locate_object(other)}
+        undecided = [pod for pod in layout.pods if not (pod.written and service.written)]
+        apart = [pod.name for pod in undecided if layout.of_pods[pod.name] not in namespaces]
+        if apart and not service.is_system:
+            lines.append(
+                f"the short name of the Service {service.name} does not resolve in {', '.join(apart)}: "
+                "if that matters, give each pod and Service the namespace to which it belongs"
+            )
+    return lines
+
+
+def _describe_kept_claims(layout: _StageLayout) -> list[str]:
+    """Return a warning for each PersistentVolumeClaim whose finalizer holds up the deletion of its Namespace."""
+    claims = [obj for obj in layout.objects if obj.kind == "PersistentVolumeClaim"]
+    return [
+        f"the Namespace {namespace} may stay Terminating, because a local node has no controller "
+        f"that releases the PersistentVolumeClaim {claim.name}"
+        for namespace in layout.list_deleted_namespaces()
+        for claim in claims
+        if namespace in layout.locate_object(claim)
+    ]
 
 
 def _describe_shared_namespace(layout: _StageLayout) -> list[str]:

@@ -14,6 +14,7 @@ from lab.experiment.schema import NAMESPACE
 from lab.experiment.substitution.draft import BUILT_IN_OBJECTS
 from lab.experiment.substitution.needs import find_references
 from lab.manifest.workloads import Object, get_mapping, list_mappings
+from lab.stages.common.admissions.exemptions import get_parameter_kind
 from lab.stages.common.pod_use import StagePods
 
 POD_RESOURCE = re.compile(r"(count/)?pods|cpu|memory|ephemeral-storage|hugepages-.+|(requests|limits)\.(?!storage$).+")
@@ -66,6 +67,11 @@ class ResidentObject(Resident):
         """For a ResourceQuota, what it limits of pods and workloads, such as ``requests.cpu``."""
         hard = get_mapping(get_mapping(self.manifest, "spec"), "hard") if self.kind == "ResourceQuota" else ()
         return [key for key in map(str, hard) if POD_RESOURCE.fullmatch(key) or WORKLOAD_COUNT.fullmatch(key)]
+
+    @property
+    def parameter_kind(self) -> str:
+        """For an admission policy, the kind of its parameters. The API server can look for them beside each pod."""
+        return get_parameter_kind(self.manifest)
 
     @property
     def is_policy(self) -> bool:

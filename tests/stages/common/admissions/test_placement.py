@@ -278,3 +278,46 @@ def test_an_admission_policy_keeps_its_own_conditions():
 def test_the_experiments_of_lab_try_are_not_placed(tmp_path):
     experiment = replace(load(tmp_path, build_range("shop"), build_pod("web", "shop")), places_pods=False)
     assert placement.place(CLASS, experiment) is experiment
+
+
+def build_parameter_policy():
+    selector = {"matchExpressions": [{"key": "tier", "operator": "Exists"}]}
+    spec = {"paramKind": {"apiVersion": "v1", "kind": "ConfigMap"}, "matchConstraints": {"namespaceSelector": selector}}
+    return build("ValidatingAdmissionPolicy", "rule", "", spec) | {"apiVersion": f"{exemptions.POLICY_GROUP}/v1"}
+
+
+@pytest.mark.parametrize(("namespace", "expected"), [("", "shop blog lab"), ("shop", "shop lab")])
+def test_the_parameters_of_a_policy_are_beside_the_pods_that_it_judges(tmp_path, namespace, expected):
+    pods = build_pod("web", "shop"), build_pod("post", "blog"), build_pod("loose", "")
+    assert locate(load(tmp_path, build_parameter_policy(), build_settings(namespace), *pods))["settings"] == expected
+
+
+def test_a_policy_with_parameters_does_not_select_the_helper_pods(tmp_path):
+    placed = placement.place(CLASS, load(tmp_path, build_parameter_policy(), build_pod("web", "")))
+    selector = yaml.safe_load(exemptions.exempt(placed.render("rule")))["spec"]["matchConstraints"]["namespaceSelector"]
+    own, added = selector["matchExpressions"]
+    assert own["key"] == "tier"
+    assert (added["operator"], added["values"]) == ("NotIn", [placed.render_metadata("critical")["namespace"]])
+
+
+@pytest.mark.parametrize(
+    ("first", "second", "expected", "apart"),
+    [("default", "blog", "default", "post"), ("shop", "blog", "lab", "web, post"), ("shop", "shop", "shop", "")],
+)
+def test_a_service_without_a_namespace_is_named_if_a_pod_cannot_find_it(tmp_path, first, second, expected, apart):
+    server = build_pod("server", "")
+    server["metadata"]["labels"] = {"app": "api"}
+    service = build("Service", "api", "", {"selector": {"app": "api"}})
+    clients = build_pod("web", first), build_pod("post", second)
+    experiment = load(tmp_path, server, service, *clients, cases="node.real_images = true")
+
+    assert locate(experiment, "watch")["api"] == expected
+    assert [f"resolve in {apart}:" in line for line in list_warnings(experiment, "watch")] == [True] * bool(apart)
+
+
+@pytest.mark.parametrize(("namespace", "count"), [("shop", 1), ("blog", 0)])
+def test_a_claim_that_holds_up_the_deletion_of_its_namespace_is_named(tmp_path, namespace, count):
+    objects = build_namespace("shop"), build("PersistentVolumeClaim", "data", namespace), build_pod("web", "shop")
+    cases = 'steps = [{ name = "a", apply = "web" }, { name = "b", delete = "shop" }]'
+    lines = list_warnings(load(tmp_path, *objects, cases=cases), "steps")
+    assert ["may stay Terminating" in line for line in lines] == [True] * count
