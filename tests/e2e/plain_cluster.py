@@ -227,7 +227,8 @@ def ask_default_quota(cluster, folders, outcomes):
     """Where the user has no quota, the quota stage is about one that forbids BestEffort pods. Record its answers."""
     namespaces = set()
     for folder in folders:
-        namespaces |= folder.list_namespaces(*KINDS) - folder.list_namespaces("ResourceQuota")
+        if folder.has_default_quota:
+            namespaces |= folder.list_namespaces(*KINDS) - folder.list_namespaces("ResourceQuota")
     create(cluster, [build_object("v1", "ResourceQuota", "default", name, spec=NO_BEST_EFFORT) for name in namespaces])
     wait_for_quotas(cluster)
     for name, outcome in outcomes.items():
