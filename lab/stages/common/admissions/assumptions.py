@@ -3,7 +3,8 @@
 With kubectl, ``-n`` would decide. The lab assumes that such a manifest is deployed together with the others:
 
 * A pod runs in ``lab``, unless a LimitRange, a quota or an object that it needs names one other namespace, such as
-  ``shop``. It then runs there. A ``kube-*`` namespace is never assumed.
+  ``shop``. It then runs there. To find Services or share a quota, it joins the other pods, and prefers ``default``.
+  A ``kube-*`` namespace is never assumed.
 * Another object is created beside each pod that it can affect.
 """
 
