@@ -94,19 +94,30 @@ def choose_own(stored, request):
     return [attempt for attempt in choose(stored, request) if not attempt.is_reference]
 
 
+def find_table(own, request):
+    """Return the attempts with the newest inputs that every version was measured with, or None if there are none."""
+    for best in (choose(own, request), choose(own)):
+        candidates = [attempt for attempt in own if {attempt.request} == {each.request for each in best}]
+        for newest in sorted(candidates, key=lambda attempt: -attempt.serial):
+            table = choose([attempt for attempt in candidates if attempt.inputs == newest.inputs])
+            if len(table) == len(best):
+                return table
+    return None if own else []
+
+
 def predict(stored, request):
     """Return the attempts to show, best first, or None if the user's own have different inputs."""
     chosen = []
     for engine in {attempt.engine for attempt in stored}:
-        table = [attempt for attempt in stored if attempt.engine == engine]
-        best = choose(table, request)
-        chosen += choose(table) if len({each.inputs for each in best if not each.is_reference}) > 1 else best
+        of_engine = [attempt for attempt in stored if attempt.engine == engine]
+        table = find_table([attempt for attempt in of_engine if not attempt.is_reference], request)
+        if table is None:
+            return None
+        chosen += table + [attempt for attempt in choose(of_engine, request) if attempt.is_reference]
     has_own = any(not attempt.is_reference for attempt in stored)
     shown = []
     for attempt in sorted(chosen, key=lambda attempt: (attempt.is_reference, -attempt.serial)):
         fits = all(other.inputs == attempt.inputs for other in shown if other.engine == attempt.engine)
-        if not attempt.is_reference and not fits:
-            return None
         if fits and not (attempt.is_reference and has_own and attempt.request != request):
             shown.append(attempt)
     return shown
@@ -364,7 +375,7 @@ class Team(RuleBasedStateMachine):
         self.check_summary(folder, marks, shown[0])
         self.check_export(folder, marks)
         self.check_diff(folder, shown)
-        measured = choose_own(stored, read_request(folder))
+        measured = choose_own([attempt for attempt in stored if attempt.reps == 3], read_request(folder))
         self.check_missing(folder, measured)
         self.check_experiments(folder, shown, measured)
         assert read_files(folder / "results/_reference") == reference
@@ -483,6 +494,13 @@ def test_committed_attempts_reach_a_colleague_after_an_upgrade(team):
     team.pull("bob", "merge", is_all_committed=False)
 
     assert len(team.stored["bob"]) == 2
+
+
+def test_one_version_with_fewer_repetitions_replaces_no_table(team):
+    team.measure("bob", VERSIONS[1], "none", 3)
+    team.measure("bob", VERSIONS[0], "none", 1)
+
+    assert {attempt.reps for attempt in predict(team.stored["bob"], "100m")} == {3}
 
 
 @pytest.mark.hypothesis
