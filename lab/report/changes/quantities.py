@@ -153,13 +153,13 @@ def classify_change(a: Sequence[Point], b: Sequence[Point], rule: Rule, unit: st
         return "changed"
     if rule.is_cumulative:
         return "slight" if any(left) == any(right) else "changed"
-    is_repeated = len(left) > 1 and len(right) > 1
-    if is_repeated and _do_ranges_overlap(left, right):
+    if _do_ranges_overlap(left, right):
         return "slight"
     distance = abs(median(left) - median(right))
     magnitude = max(abs(median(left)), abs(median(right)))
     if distance < SLIGHT * magnitude or distance <= rule.noise:
         return "slight"
+    is_repeated = len(left) > 1 and len(right) > 1
     is_single_timing = unit == "s" and not rule.noise and not is_repeated
     return "slight" if is_single_timing else "changed"
 

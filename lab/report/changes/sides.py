@@ -84,6 +84,8 @@ class Side:
     cells: Sequence[CellResults]
     inputs: Mapping[str, str]
     is_published: bool = False
+    pod_digests: Mapping[str, str] = field(default_factory=dict)
+    """By stage: the hash of the pods that published values are about, if their file has it."""
     origins: Sequence[str] = ()
     """Sentences that say who measured the values, when and where."""
     left_out: Sequence[str] = ()
@@ -203,4 +205,4 @@ def load_published(path: Path) -> Side:
     """Load a file of published values."""
     file = read_published(path)
     cells = [CellResults(cell=cell, points=points) for cell, points in file.cells.items()]
-    return Side(name=file.name, cells=cells, inputs=file.inputs, is_published=True)
+    return Side(name=file.name, cells=cells, inputs=file.inputs, is_published=True, pod_digests=file.pod_digests)
