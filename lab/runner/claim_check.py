@@ -47,6 +47,8 @@ def _explain_absent_pods(claim: Claim, stage: Stage, experiment: Experiment) -> 
     if not names:
         return []
     measured = stage.pods(experiment)
+    # If claims call the pod evict-be `be`, they do not mean another pod with the name `be`.
+    has_short_names = set(measured).isdisjoint(names)
     errors = []
     for mention in list_mentions(claim, stage.record.describe({})):
         name = mention.text
@@ -56,7 +58,7 @@ def _explain_absent_pods(claim: Claim, stage: Stage, experiment: Experiment) -> 
             continue
         if spellings[0]:
             errors.append(f"{list_names[0]} never has {name!r}: write {spellings[0]!r}")
-        elif name not in experiment.pods or name in measured:
+        elif name not in experiment.pods or name in measured or has_short_names:
             errors.append(
                 f"the {stage.name} stage has no pod {name!r}; it calls those in {stage.pod_list} {', '.join(names)}"
             )
@@ -165,7 +167,7 @@ def _explain_other_order(claim: Claim, cell: Cell, experiment: Experiment) -> It
         return
     predicted = [name for group in groups for name in sorted(group)]
     yield (
-        f"claim {claim.id} lists the article's order, and will probably be FALSIFIED, because the sizes of your pods "
+        f"claim {claim.id} lists the article's order, and will probably be FALSIFIED, because your pods "
         f"predict {predicted}: {article_order.advise_edit(claim)}"
     )
 
