@@ -18,6 +18,7 @@ from lab.core.markdown import protect, strip_markup
 from lab.core.model import Cell, Judgement, Verdict
 from lab.experiment.model import Experiment
 from lab.report import article_claims as article
+from lab.report.article_cpu import lacks_control
 from lab.report.article_order import explain_falsified, read_effect
 from lab.report.reruns import advise_reruns, plan_reruns
 from lab.report.versions import (
@@ -265,7 +266,8 @@ class Analysis:
                 effect, _ = read_effect(claim, attempt)
                 # Earlier releases of the bundled CLAIM.md have this headline without the measured value.
                 has_effect = judgement.verdict is Verdict.MISSED and article.has_effect_if_missed(claim)
-                if not has_effect and not is_supported(claim, judgement.verdict, effect):
+                is_true = has_effect or is_supported(claim, judgement.verdict, effect)
+                if not is_true or lacks_control(claim, attempt):
                     cells.append(attempt.cell)
         return cells
 
@@ -386,7 +388,8 @@ class Analysis:
             return ""
         versions = ", ".join(map(name_in_sentence, cells))
         size = f"{join_values(text for text, _ in row.texts)} on {versions}"
-        if article.has_effect_if_missed(claim):
+        has_control = not any(lacks_control(claim, attempt) for attempt in self.group.attempts)
+        if article.has_effect_if_missed(claim) and has_control:
             return f"`{claim.id}` missed its prediction (`{claim.predict}`), but the effect is there: {size}."
         return f"`{claim.id}` missed its prediction. {row.label}: {size}."
 
@@ -421,11 +424,16 @@ class Analysis:
         by_versions = group_pairs((name_cells(cells[stage], self.group.cells), f"`{stage}`") for stage in stages)
         return ", and ".join(f"{', '.join(names)} on {versions}" for versions, names in by_versions.items())
 
+    def explain_falsified(self, claim: Claim) -> str:
+        """Return the sentence that follows a claim's verdict FALSIFIED, or an empty string."""
+        table = self.group.tables.get(claim.stage)
+        return explain_falsified(claim, table.attempts, is_outdated=table.is_outdated) if table else ""
+
     def list_remarks(self, verdict: Verdict) -> list[str]:
         """Describe the claims with a verdict, grouped by reason. Those that held appear only with a warning."""
         labels = {cell.name: name_exactly(cell) for cell in self.group.cells}
         with_effect = {claim.id for claim in self.claims if article.has_effect_if_missed(claim) and claim.effect}
-        explanations = {claim.id: explain_falsified(claim, self.group.attempts) for claim in self.claims}
+        explanations = {claim.id: self.explain_falsified(claim) for claim in self.claims}
         by_reason: dict[str, list[tuple[str, str]]] = {}
         for claim, judgements in self.brief_judgements.items():
             has_sentence = verdict is Verdict.MISSED and claim in with_effect

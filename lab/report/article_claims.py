@@ -27,7 +27,8 @@ FIX_CONDITION = (
 EMPTY_BLOCK_CLAIM = "class-empty-block"
 FIXED_CLAIM = "class-fixed"
 CPU_CLAIM = "cpu-starved"
-FIX_CLAIMS = (FIXED_CLAIM, "kernel-fixed", "quota-fixed", "cpu-equal")
+CPU_FIXED_CLAIM = "cpu-equal"
+FIX_CLAIMS = (FIXED_CLAIM, "kernel-fixed", "quota-fixed", CPU_FIXED_CLAIM)
 """The claims whose headlines are about the versions with the fix."""
 
 
@@ -43,7 +44,7 @@ class Finding:
 FINDINGS = (
     Finding("the QoS class", "class", (EMPTY_BLOCK_CLAIM, FIXED_CLAIM, "class-controls")),
     Finding("the kernel's settings", "kernel", ("kernel-empty-block", "kernel-fixed", "kernel-container-limits-stay")),
-    Finding("the share of CPU", "cpu", (CPU_CLAIM, "cpu-equal")),
+    Finding("the share of CPU", "cpu", (CPU_CLAIM, CPU_FIXED_CLAIM)),
     Finding("the quota's answer", "quota", ("quota-empty-block", "quota-fixed", "quota-controls")),
     Finding("the eviction order", "eviction", ("eviction-order", "eviction-not-by-class", "eviction-no-kernel-kill")),
 )
@@ -89,6 +90,11 @@ def title_effects(claims: Sequence[Claim]) -> str:
 def is_article(claims: Sequence[Claim]) -> bool:
     """Return whether any of the claims states a finding of the article. A run of one stage has only some of them."""
     return any(_is_bundled(claim, claim.id) for claim in claims)
+
+
+def is_cpu_claim(claim: Claim) -> bool:
+    """Return whether this is one of the two claims that state the article's finding on CPU."""
+    return _is_bundled(claim, CPU_CLAIM) or _is_bundled(claim, CPU_FIXED_CLAIM)
 
 
 def has_effect_if_missed(claim: Claim) -> bool:

@@ -18,6 +18,7 @@ from lab.manifest.workloads import get_limits
 from lab.observe.node import NodeSnapshot
 from lab.observe.pods import parse_pod_list
 from lab.report import article_claims as article
+from lab.report.article_cpu import has_block_in_last_pod, has_equal_demands
 from lab.report.versions import join_with_and, name_in_sentence
 from lab.results.reading import Reading
 from lab.results.tables import StageTable
@@ -142,6 +143,11 @@ def _explain_cpu(shares: Shares, attempt: Reading, labels: Labels) -> Iterator[s
         received = statistics.median(group_cores(shares)[name])
         sentence = f"{_name_pods([name], labels)} {qos}, so {own_weight} competed with {rival_weight}: {result}"
         yield f"{sentence[0].upper()}{sentence[1:]}, and it received {received:.3f}."
+    if has_block_in_last_pod(shares) and not has_equal_demands(shares):
+        yield (
+            "These two pods also differ in their CPU requests, limits or busy processes, "
+            "so their ratio does not show the effect of the empty block alone."
+        )
 
 
 def _name_weight(cgroup: str, weight: str | None) -> str:

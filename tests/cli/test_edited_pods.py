@@ -1,7 +1,8 @@
 """Every report stays true when the owner edits the bundled pods, before and after the next measurement.
 
-``tests/data/captures/edited/`` has whole attempts of the eviction stage from local nodes, with one repetition each. In
+``tests/data/captures/edited/`` has whole attempts from local nodes, with one repetition each. In
 ``300-mib`` and ``400-mib``, ``evict-emp`` has that size. ``threshold-1gi`` has another ``evictionHard``, on 1.37 alone.
+In ``cpu-control``, ``cpu-ctl`` requests 100m and runs two busy processes.
 """
 
 import html
@@ -84,6 +85,12 @@ EDITS = {
         ((LAST_EVICTION_POD, "] }"),),
         ("eviction",),
         ("claim eviction-order: the eviction stage has no pod 'gua-emp'",),
+        EXIT_USAGE,
+    ),
+    "removed pod whose short name is that of another pod": Edit(
+        (('eviction = { pods = ["evict-be", ', "eviction = { pods = ["),),
+        ("eviction",),
+        ("claim eviction-order: the eviction stage has no pod 'be'",),
         EXIT_USAGE,
     ),
     "request of a pod with a chart": Edit(
@@ -227,6 +234,40 @@ def test_a_measurement_after_an_edit_does_not_blame_the_empty_block(clone, captu
     verdicts = json.loads(clone.lab(["summary", "--json", "--junit", "junit.xml"])[1])
     assert {entry["claim"]: entry["outcome"] for entry in verdicts if entry["outcome"] != "HELD"} == exceptions
     assert "which other pods" not in json.dumps(verdicts) + Path("junit.xml").read_text()
+
+
+def test_an_undone_edit_brings_no_advice_to_edit_the_claim(clone):
+    restore("400-mib")
+
+    texts, _ = read_reports(clone)
+
+    for text in texts:
+        assert f"{EXPLANATION}: this verdict is outdated." in text
+        assert "write yours" not in text
+
+
+def test_no_headline_takes_another_pod_for_the_same_pod_without_the_block(clone):
+    control = 'label = "without spec.resources"\nrequests = { cpu = "%s" }\nlimits = { cpu = "1" }\nbusy = %d'
+    apply([(control % ("500m", 1), control % ("100m", 2))])
+    restore("cpu-control")
+
+    texts, _ = read_reports(clone)
+
+    for text in texts:
+        assert f"{EFFECTS['cpu']}: 31.8% on v1.34.12" in text
+        assert "gets only" not in text
+        assert "the effect is there" not in text
+    assert ["does not show the effect of the empty block alone" in text for text in texts[1:]] == [True, True]
+
+
+def test_the_diff_with_the_article_names_the_stages_that_had_other_pods(clone):
+    measure("v1.34.12", "class")
+    apply(resize(400))
+    restore("400-mib")
+
+    output = lab(clone, "diff", "results/published.toml", "results")
+
+    assert re.findall(r"the pods of (\w+)", output) == ["eviction"]
 
 
 def test_the_diff_of_edited_pods_has_the_same_row_as_the_reports(clone):

@@ -11,6 +11,7 @@ from lab.core.formatting import count, group_pairs
 from lab.core.markdown import strip_markup
 from lab.core.model import Judgement, Verdict
 from lab.report.analysis import MAX_REASON_CHARS, WORST_FIRST, format_first_sentence
+from lab.report.article_cpu import lacks_control
 from lab.report.article_order import explain_falsified, read_effect
 from lab.report.versions import describe_gates_in_sentence, format_versions
 from lab.results.reading import Reading
@@ -71,7 +72,7 @@ def _write_headline(claim: Claim, verdict: Verdict, reading: Reading) -> str:
     """Return the first sentence of a claim's headline, if it has one that this attempt supports."""
     cell = reading.cell
     effect, _ = read_effect(claim, reading)
-    if not claim.headline or not is_supported(claim, verdict, effect):
+    if not claim.headline or not is_supported(claim, verdict, effect) or lacks_control(claim, reading):
         return ""
     versions = format_versions([cell])
     if cell.gates:

@@ -10,7 +10,6 @@ from lab.core.markdown import strip_markup
 from lab.core.model import Verdict
 from lab.report.analysis import WORST_FIRST, Analysis
 from lab.report.article_claims import has_effect_if_missed
-from lab.report.article_order import explain_falsified
 from lab.report.tables.grids import Grid, split
 from lab.report.tables.pivot import build_grids
 from lab.report.versions import join_names, name_exactly
@@ -86,7 +85,7 @@ def build_verdicts_table(analysis: Analysis, *, with_held: bool, with_values: bo
                     shown.add((cell, claim.stage))
                 versions_by_reason.setdefault(reason, []).append(labels[cell])
         lines = [join_names(versions) + reason for reason, versions in versions_by_reason.items()]
-        if verdict is Verdict.FALSIFIED and (explanation := explain_falsified(claim, analysis.group.attempts)):
+        if verdict is Verdict.FALSIFIED and (explanation := analysis.explain_falsified(claim)):
             lines.append(strip_markup(explanation))
         if lines:
             text = "\n  ".join([claim.title, *lines])
