@@ -86,5 +86,6 @@ def format_warning(reference: str) -> str:
     """Return the warning for an experiment in which :func:`find_reference` has found a text."""
     return (
         f"all pods run in the namespace lab, whichever they name, because the experiment refers to it ({reference}): "
-        "replace each such reference with the namespace that the manifests name"
+        "replace each such reference with the namespace that the manifests name, "
+        "or add the object that it means, with `namespace: lab`"
     )
