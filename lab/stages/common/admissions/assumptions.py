@@ -4,7 +4,8 @@ With kubectl, ``-n`` would decide. The lab assumes that such a manifest is deplo
 
 * A pod runs in ``lab``, unless a LimitRange, a quota or an object that it needs names one other namespace, such as
   ``shop``. It then runs there. To find Services or share a quota, it joins the other pods, and prefers ``default``.
-  A ``kube-*`` namespace is never assumed.
+  A ``kube-*`` namespace is never assumed. If a step deletes ``shop``, the pod stays in ``lab`` with copies of those
+  objects.
 * Another object is created beside each pod that it can affect.
 """
 
@@ -33,12 +34,12 @@ def list_assumable(named: Iterable[Resident]) -> list[str]:
 
 
 def assume_for_pod(
-    pod: ResidentPod, pods: Sequence[ResidentPod], objects: Sequence[ResidentObject], *, has_dns: bool
+    pod: ResidentPod, pods: Sequence[ResidentPod], objects: Sequence[ResidentObject], *, uses_services: bool
 ) -> str:
-    """Return the namespace for a pod that names none. ``has_dns`` says whether pods can use the Services."""
+    """Return the namespace for a pod that names none. ``uses_services`` says whether pods can find the Services."""
     policies = [obj for obj in objects if obj.is_policy]
     referenced = [obj for obj in objects if pod.refers_to(obj) and reaches(obj, pod, objects)]
-    services = [obj for obj in objects if obj.kind == SERVICE and has_dns]
+    services = [obj for obj in objects if obj.kind == SERVICE and uses_services]
     # Pods share a quota, and find each other by a short name, only within one namespace.
     needs_others = bool(services) or any(policy.counted and not policy.written for policy in policies)
     others = [*services, *(other for other in pods if not other.is_templated)] if needs_others else []
@@ -54,7 +55,7 @@ def assume_for_object(obj: ResidentObject, pods: Sequence[ResidentPod], objects:
     if obj.kind in NAMESPACED_KINDS:
         # It can also limit other objects, such as PersistentVolumeClaims.
         return [] if obj.is_policy else list_assumable(objects)
-    namespaces = list_assumable([*objects, *(pod for pod in pods if not pod.is_templated)])
+    namespaces = list_assumable(pod for pod in pods if not pod.is_templated) or list_assumable(objects)
     is_needed = any(reaches(obj, pod, objects) for pod in pods)
     return namespaces if len(namespaces) == 1 and not is_needed else []
 

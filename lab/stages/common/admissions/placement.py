@@ -56,8 +56,19 @@ class _StageLayout:
             return pod.written
         if self.experiment.lab_reference:
             return NAMESPACE
-        has_dns = self.experiment.uses_services
-        return pod.written or assumptions.assume_for_pod(pod, self.pods, self.objects, has_dns=has_dns)
+        if pod.written:
+            return pod.written
+        assumed = self.assume_for_pod(pod)
+        return NAMESPACE if assumed in self.list_deleted_namespaces() else assumed
+
+    def assume_for_pod(self, pod: ResidentPod) -> str:
+        """Return the namespace that has what a pod without one needs."""
+        uses_services = any(map(self.can_find_services, self.pods))
+        return assumptions.assume_for_pod(pod, self.pods, self.objects, uses_services=uses_services)
+
+    def can_find_services(self, pod: ResidentPod) -> bool:
+        """Return whether a pod has cluster DNS, or a step can read its variables such as ``DB_SERVICE_PORT``."""
+        return self.experiment.uses_services or (pod.has_service_links and self.stage.name == "steps")
 
     def locate_object(self, obj: ResidentObject) -> list[str]:
         """Return the namespaces in which the stage creates an object."""
@@ -186,26 +197,37 @@ def describe_differences(stage: StagePods, experiment: Experiment) -> list[str]:
         for obj in admission_objects:
             if re.search(rf"""["']{namespace}["']""", json.dumps(obj.manifest | {"metadata": None}, default=str)):
                 lines.append(f"{fact} {obj.kind} {obj.name} treats each as a pod of that namespace: {remedy}")
-        if namespace in layout.list_deleted_namespaces():
-            lines.append(f"{fact} deleting that Namespace also deletes each: {remedy}")
-    lines += _describe_separated_services(layout) + _describe_kept_claims(layout)
+    lines += _describe_spared_pods(layout) + _describe_separated_services(layout) + _describe_kept_claims(layout)
     if experiment.lab_reference:
         lines += [f"all pods run in lab, so {text}" for text in _describe_shared_namespace(layout)]
     return lines
 
 
+def _describe_spared_pods(layout: _StageLayout) -> list[str]:
+    """Return a warning for the pods without a namespace that would run in one if no step deleted it."""
+    loose = [pod for pod in layout.pods if not pod.written and not layout.experiment.lab_reference]
+    by_namespace = group_pairs((layout.assume_for_pod(pod), pod.name) for pod in loose)
+    return [
+        f"the lab keeps {', '.join(names)} out of the Namespace {namespace}, which a step deletes, and copies the "
+        "objects that each needs: give each pod the namespace to which it belongs"
+        for namespace, names in by_namespace.items()
+        if namespace != NAMESPACE and namespace in layout.list_deleted_namespaces()
+    ]
+
+
 def _describe_separated_services(layout: _StageLayout) -> list[str]:
     """Return a warning for each Service that a pod may expect in its own namespace, since one of them names none."""
-    services = [obj for obj in layout.objects if obj.kind == SERVICE and layout.experiment.uses_services]
+    services = [obj for obj in layout.objects if obj.kind == SERVICE]
+    clients = [pod for pod in layout.pods if layout.can_find_services(pod)]
     lines = []
     for service in services:
         namesakes = [other for other in services if other.name == service.name]
         namespaces = {namespace for other in namesakes for namespace in layout.locate_object(other)}
-        undecided = [pod for pod in layout.pods if not (pod.written and service.written)]
+        undecided = [pod for pod in clients if not (pod.written and service.written)]
         apart = [pod.name for pod in undecided if layout.of_pods[pod.name] not in namespaces]
         if apart and not service.is_system:
             lines.append(
-                f"the short name of the Service {service.name} does not resolve in {', '.join(apart)}: "
+                f"the short name and the variables of the Service {service.name} do not reach {', '.join(apart)}: "
                 "if that matters, give each pod and Service the namespace to which it belongs"
             )
     return lines

@@ -49,6 +49,8 @@ class ResidentPod(Resident):
     labels: Object = field(compare=False)
     is_templated: bool = False
     """Whether it comes from cases.toml, and has no manifest."""
+    has_service_links: bool = False
+    """Whether it sets ``enableServiceLinks: true``. Otherwise the lab switches those variables off."""
 
     def refers_to(self, obj: Resident) -> bool:
         """Return whether the pod's spec has the kind and name of an object, in whichever namespace that is."""
@@ -140,5 +142,10 @@ def _describe_pod(name: str, pod: Object, written: str, *, is_templated: bool = 
     references -= set(BUILT_IN_OBJECTS)
     labels = get_mapping(get_mapping(pod, "metadata"), "labels")
     return ResidentPod(
-        name=name, written=written, references=frozenset(references), labels=labels, is_templated=is_templated
+        name=name,
+        written=written,
+        references=frozenset(references),
+        labels=labels,
+        is_templated=is_templated,
+        has_service_links=spec.get("enableServiceLinks") is True,
     )

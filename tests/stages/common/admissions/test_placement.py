@@ -312,7 +312,7 @@ def test_a_service_without_a_namespace_is_named_if_a_pod_cannot_find_it(tmp_path
     experiment = load(tmp_path, server, service, *clients, cases="node.real_images = true")
 
     assert locate(experiment, "watch")["api"] == expected
-    assert [f"resolve in {apart}:" in line for line in list_warnings(experiment, "watch")] == [True] * bool(apart)
+    assert [f"do not reach {apart}:" in line for line in list_warnings(experiment, "watch")] == [True] * bool(apart)
 
 
 @pytest.mark.parametrize(("namespace", "count"), [("shop", 1), ("blog", 0)])
@@ -321,3 +321,31 @@ def test_a_claim_that_holds_up_the_deletion_of_its_namespace_is_named(tmp_path, 
     cases = 'steps = [{ name = "a", apply = "web" }, { name = "b", delete = "shop" }]'
     lines = list_warnings(load(tmp_path, *objects, cases=cases), "steps")
     assert ["may stay Terminating" in line for line in lines] == [True] * count
+
+
+def test_an_unrelated_namespace_does_not_separate_a_service_from_the_only_pod(tmp_path):
+    experiment = load(tmp_path, build_settings("policy"), build("Service", "db", "", {}), build_pod("web", "shop"))
+    assert locate(experiment)["db"] == "shop"
+
+
+@pytest.mark.parametrize(("has_links", "expected"), [(True, "shop"), (False, "lab")])
+def test_a_pod_with_service_links_is_beside_the_services(tmp_path, has_links, expected):
+    pod = build_pod("web", "")
+    pod["spec"]["enableServiceLinks"] = has_links
+    cases = 'steps = [{ name = "a", apply = "web" }]'
+    experiment = load(tmp_path, build("Service", "db", "shop", {}), pod, cases=cases)
+
+    assert locate(experiment, "steps")["web"] == expected
+    assert list_warnings(experiment, "steps") == []
+
+
+def test_a_pod_without_a_namespace_outlives_a_deleted_one_and_keeps_its_limit_range(tmp_path):
+    limits = build_range("preview")
+    objects = build_namespace("preview"), limits, build_pod("review", "preview"), build_pod("monitor", "")
+    cases = 'steps = [{ name = "a", apply = ["review", "monitor"] }, { name = "b", delete = "preview" }]'
+    experiment = load(tmp_path, *objects, cases=cases)
+
+    places = locate(experiment, "steps")
+    assert (places["review"], places["monitor"]) == ("preview", "lab")
+    assert places[limits["metadata"]["name"]] == "preview lab"
+    assert ["keeps monitor out of" in line for line in list_warnings(experiment, "steps")] == [True]
