@@ -76,11 +76,16 @@ class _StageLayout:
         if self.experiment.lab_reference and not (obj.is_system or obj.is_policy):
             own = [NAMESPACE]
         else:
-            own = [obj.written] if obj.written else assumptions.assume_for_object(obj, self.pods, self.objects)
+            own = [obj.written] if obj.written else self._assume_for_object(obj)
         # A copy must not replace the object that the user wrote for a namespace.
         taken = {other.written for other in self.objects if (other.kind, other.name) == (obj.kind, obj.name)}
         namespaces = [name for name in (*own, *of_pods) if name == obj.written or name not in taken]
         return list(dict.fromkeys(map(self._replace_lab, namespaces))) or [self.default]
+
+    def _assume_for_object(self, obj: ResidentObject) -> list[str]:
+        """An object without a namespace outlives a deleted Namespace, as a pod does."""
+        assumed = assumptions.assume_for_object(obj, self.pods, self.objects)
+        return assumed if set(assumed).isdisjoint(self.list_deleted_namespaces()) else [*assumed, NAMESPACE]
 
     def list_idle_webhooks(self) -> list[str]:
         """Return the names of the admission webhooks that no server would answer."""

@@ -349,3 +349,9 @@ def test_a_pod_without_a_namespace_outlives_a_deleted_one_and_keeps_its_limit_ra
     assert (places["review"], places["monitor"]) == ("preview", "lab")
     assert places[limits["metadata"]["name"]] == "preview lab"
     assert ["keeps monitor out of" in line for line in list_warnings(experiment, "steps")] == [True]
+
+
+def test_an_object_without_a_namespace_outlives_a_deleted_one(tmp_path):
+    objects = build_namespace("shop"), build_settings(""), build_pod("web", "shop")
+    cases = 'steps = [{ name = "a", apply = "web" }, { name = "b", delete = "shop" }]'
+    assert locate(load(tmp_path, *objects, cases=cases), "steps")["settings"] == "shop lab"
