@@ -56,6 +56,7 @@ def _explain_absent_pods(claim: Claim, stage: Stage, experiment: Experiment) -> 
         spellings = [stage.use.spell_pod(experiment, name, list_name) for list_name in list_names]
         if not mention.is_pod or name in (spellings if any(spellings) else names):
             continue
+        absence = f"the {stage.name} stage does not run pod {name}"
         if spellings[0]:
             errors.append(f"{list_names[0]} never has {name!r}: write {spellings[0]!r}")
         elif name not in experiment.pods or name in measured or has_short_names:
@@ -68,9 +69,9 @@ def _explain_absent_pods(claim: Claim, stage: Stage, experiment: Experiment) -> 
             )
         elif stage.use.settings:
             setting = f"{stage.pod_list} = {json.dumps([*measured, name])}"
-            errors.append(f"the {stage.name} stage does not run pod {name}: set {setting} in cases.toml")
+            errors.append(f"{absence}: correct the claim, or set {setting} in cases.toml")
         else:
-            errors.append(f"the {stage.name} stage does not run pod {name}: add it to {stage.pod_list} in cases.toml")
+            errors.append(f"{absence}: correct the claim, or add the pod to {stage.pod_list} in cases.toml")
     return list(dict.fromkeys(errors))
 
 

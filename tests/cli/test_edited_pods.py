@@ -93,6 +93,12 @@ EDITS = {
         ("claim eviction-order: the eviction stage has no pod 'be'",),
         EXIT_USAGE,
     ),
+    "renamed pod": Edit(
+        (("evict-be", "besteffort"),),
+        EVICTION_STAGES,
+        ("claim eviction-order: the eviction stage does not run pod be: correct the claim",),
+        EXIT_USAGE,
+    ),
     "request of a pod with a chart": Edit(
         (('{ cpu = "1" }\n\n[cases.cpu-ctl]', '{ cpu = "900m" }\n[cases.cpu-ctl]'),), ("cpu",)
     ),
