@@ -1,4 +1,4 @@
-"""The host names that an experiment's Services give to its pods."""
+"""An experiment's Services: the pods that they select, their host names, and the fields that a cluster allocates."""
 
 from __future__ import annotations
 
@@ -9,6 +9,7 @@ from lab.experiment.cases import Case
 from lab.manifest.workloads import SERVICE, Object, get_mapping
 
 DOMAIN = "cluster.local"
+_ALLOCATED_FIELDS = ("clusterIPs", "externalIPs", "healthCheckNodePort", "ipFamilies", "ipFamilyPolicy")
 
 
 def list_reachable_hosts(objects: Collection[JSON], cases: Collection[Case], namespace: str) -> set[str]:
@@ -43,3 +44,19 @@ def selects(service: JSON, labels: Object) -> bool:
     """Return whether a Service selects a pod of its namespace that has these labels."""
     selector = get_mapping(get_mapping(service, "spec"), "selector")
     return bool(selector) and all(labels.get(key) == value for key, value in selector.items())
+
+
+def prepare_service(service: Object) -> JSON:
+    """Return a Service without the addresses and node ports that only one Service of one cluster can have."""
+    spec = {key: value for key, value in get_mapping(service, "spec").items() if key not in _ALLOCATED_FIELDS}
+    if spec.get("clusterIP") != "None":
+        spec.pop("clusterIP", None)
+    if isinstance(spec.get("ports"), list):
+        spec["ports"] = [_drop_node_port(port) for port in spec["ports"]]
+    return {**service, "spec": spec}
+
+
+def _drop_node_port(port: object) -> object:
+    if not isinstance(port, dict):
+        return port
+    return {key: value for key, value in port.items() if key != "nodePort"}

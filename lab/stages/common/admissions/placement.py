@@ -16,12 +16,12 @@ from urllib.parse import urlsplit
 from msgspec import structs
 
 from lab.core.formatting import group_pairs
-from lab.core.model import sha256_json
+from lab.core.model import JSON, sha256_json
 from lab.experiment import dry_runs
 from lab.experiment.model import Experiment
 from lab.experiment.namespaces import SECOND_SHELTER, SYSTEM, SYSTEM_PREFIX, Placement, set_namespace
 from lab.experiment.schema import NAMESPACE, to_tuple
-from lab.experiment.services import selects
+from lab.experiment.services import prepare_service, selects
 from lab.manifest.workloads import NAMESPACED_KINDS, SERVICE, Object, get_mapping, list_mappings
 from lab.stages.common.admissions import assumptions, residents
 from lab.stages.common.admissions.exemptions import POLICY_GROUP, get_parameter_kind
@@ -132,10 +132,10 @@ def _build_placement(layout: _StageLayout) -> Placement:
     namespaces = set(pods.values())
     objects = {}
     for case, of_case in group_pairs((obj.case, obj) for obj in layout.objects).items():
-        copies = [(obj, namespace) for obj in of_case for namespace in layout.locate_object(obj)]
-        if others := {namespace for _, namespace in copies} - {layout.default}:
+        copies = [copy for obj in of_case for copy in _copy_object(obj, layout.locate_object(obj))]
+        if others := {copy["metadata"]["namespace"] for copy in copies} - {layout.default}:
             namespaces |= others
-            objects[case] = tuple(set_namespace(obj.manifest, namespace) for obj, namespace in copies)
+            objects[case] = tuple(copies)
     # Claims call a pod to which cases.toml gives a namespace NAMESPACE/NAME.
     qualified = {pod.name for pod in layout.pods if pod.is_templated and pod.written}
     return Placement(
@@ -146,6 +146,13 @@ def _build_placement(layout: _StageLayout) -> Placement:
         annotated=frozenset(pods if layout.stage.use.needs_running_pods else pods.keys() - qualified),
         idle_webhooks=tuple(layout.list_idle_webhooks()),
     )
+
+
+def _copy_object(obj: ResidentObject, namespaces: Sequence[str]) -> list[JSON]:
+    """Return an object for each namespace. Only the first copy of a Service keeps a fixed ``nodePort`` or address."""
+    first, *others = namespaces
+    further = prepare_service(obj.manifest) if obj.kind == SERVICE else obj.manifest
+    return [set_namespace(obj.manifest, first), *(set_namespace(further, namespace) for namespace in others)]
 
 
 def _restricts_system(experiment: Experiment) -> bool:

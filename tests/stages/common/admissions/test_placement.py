@@ -355,3 +355,15 @@ def test_an_object_without_a_namespace_outlives_a_deleted_one(tmp_path):
     objects = build_namespace("shop"), build_settings(""), build_pod("web", "shop")
     cases = 'steps = [{ name = "a", apply = "web" }, { name = "b", delete = "shop" }]'
     assert locate(load(tmp_path, *objects, cases=cases), "steps")["settings"] == "shop lab"
+
+
+def test_the_copies_of_a_service_do_not_compete_for_its_node_port_or_address(tmp_path):
+    pods = build_pod("web", "shop"), build_pod("post", "blog")
+    for pod in pods:
+        pod["metadata"]["labels"] = {"app": "web"}
+    shared = {"type": "NodePort", "selector": {"app": "web"}}
+    spec = shared | {"clusterIP": "10.96.0.20", "ports": [{"port": 80, "nodePort": 30080}]}
+
+    placed = placement.place(CLASS, load(tmp_path, build("Service", "front", "", spec), *pods))
+
+    assert [copy["spec"] for copy in placed.load_documents("front")] == [spec, shared | {"ports": [{"port": 80}]}]
