@@ -67,8 +67,9 @@ class _StageLayout:
         return assumptions.assume_for_pod(pod, self.pods, self.objects, uses_services=uses_services)
 
     def can_find_services(self, pod: ResidentPod) -> bool:
-        """Return whether a pod has cluster DNS, or a step can read its variables such as ``DB_SERVICE_PORT``."""
-        return self.experiment.uses_services or (pod.has_service_links and self.stage.name == "steps")
+        """Return whether a pod has cluster DNS, or an ``exec`` step can read a variable such as ``DB_PORT``."""
+        has_exec = self.stage.name == "steps" and any(step.exec for step in self.experiment.steps)
+        return self.experiment.uses_services or (pod.has_service_links and has_exec)
 
     def locate_object(self, obj: ResidentObject) -> list[str]:
         """Return the namespaces in which the stage creates an object."""

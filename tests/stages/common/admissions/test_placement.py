@@ -328,11 +328,16 @@ def test_an_unrelated_namespace_does_not_separate_a_service_from_the_only_pod(tm
     assert locate(experiment)["db"] == "shop"
 
 
-@pytest.mark.parametrize(("has_links", "expected"), [(True, "shop"), (False, "lab")])
-def test_a_pod_with_service_links_is_beside_the_services(tmp_path, has_links, expected):
+EXEC = 'exec = { pod = "web", command = "env" }'
+
+
+@pytest.mark.parametrize(
+    ("has_links", "action", "expected"), [(True, EXEC, "shop"), (False, EXEC, "lab"), (True, 'wait = "1 s"', "lab")]
+)
+def test_a_pod_is_beside_the_services_if_a_step_can_read_its_service_links(tmp_path, has_links, action, expected):
     pod = build_pod("web", "")
     pod["spec"]["enableServiceLinks"] = has_links
-    cases = 'steps = [{ name = "a", apply = "web" }]'
+    cases = f'steps = [{{ name = "a", apply = "web" }}, {{ name = "b", {action} }}]'
     experiment = load(tmp_path, build("Service", "db", "shop", {}), pod, cases=cases)
 
     assert locate(experiment, "steps")["web"] == expected
