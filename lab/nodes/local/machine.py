@@ -28,6 +28,8 @@ QEMU_PARAMETERS = ("root=/dev/vda", "rw", "console=ttyS0", "mitigations=off", "p
 SHARED_MEMORY = Path("/dev/shm")
 NO_HOST_FILES = "hostfs=/dev/null"
 """Confines hostfs mounts, if the kernel supports them. Unlike a directory, a device cannot be left with ``..``."""
+PARTS = (("virtual machine", "console"), ("network process", "network"))
+"""The processes of a node, each with the name of its log. QEMU has no separate network process."""
 
 
 def write_seed(folder: Path, host_key: KeyPair, login: KeyPair, files: Mapping[str, Path]) -> None:
@@ -132,26 +134,27 @@ def wait_booted(folder: Path, running: Sequence[subprocess.Popen[bytes]], deadli
 
     def probe() -> tuple[bool, str]:
         console = (folder / "console.log").read_text(errors="replace")
-        tail = _read_console_end(folder)
-        if any(process.poll() is not None for process in running):
-            raise NodeError(f"{folder.name} exited during boot; console output:\n{tail}")
-        return "Started ssh.service" in console, f"console output:\n{tail}"
+        for (_, log), process in zip(PARTS, running, strict=False):
+            if process.poll() is not None:
+                raise NodeError(f"{folder.name} exited during boot; {_quote_log(folder, log)}")
+        return "Started ssh.service" in console, _quote_log(folder, "console")
 
     wait_until(f"{folder.name} to boot", probe, deadline, interval_s=0.05)
 
 
 def explain_exit(folder: Path, running: Sequence[subprocess.Popen[bytes]]) -> str:
     """Return which of a node's processes has ended, and how; empty if all of them run."""
-    for part, process in zip(("virtual machine", "network process"), running, strict=False):
+    for (part, log), process in zip(PARTS, running, strict=False):
         status = process.poll()
         if status is None:
             continue
         if status == -signal.SIGKILL:
             return f"the {part} of {folder.name} was killed by SIGKILL; check the free memory of this machine"
-        return f"the {part} of {folder.name} exited with status {status}; console output:\n{_read_console_end(folder)}"
+        return f"the {part} of {folder.name} exited with status {status}; {_quote_log(folder, log)}"
     return ""
 
 
-def _read_console_end(folder: Path) -> str:
-    lines = (folder / "console.log").read_text(errors="replace").splitlines()
-    return "\n".join(line for line in lines[-40:] if line.strip())
+def _quote_log(folder: Path, name: str) -> str:
+    lines = (folder / f"{name}.log").read_text(errors="replace").splitlines()
+    end = "\n".join(line for line in lines[-40:] if line.strip())
+    return f"{name} output:\n{end}"

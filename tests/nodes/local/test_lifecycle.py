@@ -188,6 +188,19 @@ def test_the_connection_waits_for_the_boot_and_reports_a_machine_that_exits(make
             node.host.wait_booted()
 
 
+@pytest.mark.parametrize(("index", "log"), [(0, "network"), (1, "console")])
+def test_the_error_about_a_process_that_has_ended_quotes_its_own_log(make_provider, started, index, log):
+    with open_node(make_provider()) as node:
+        for name in ("network", "console"):
+            (node.folder / f"{name}.log").write_text(f"the last line of {name}.log")
+        started[index].terminate()
+        started[index].wait()
+        quote = f"{log} output:\nthe last line of {log}.log"
+        assert node.explain_exit().endswith(quote)
+        with pytest.raises(NodeError, match=quote):
+            node.host.wait_booted()
+
+
 def test_a_process_has_its_own_session_and_no_variables_of_the_users_clusters(tmp_path, monkeypatch, started):
     monkeypatch.setenv("KUBECONFIG", str(tmp_path / "production"))
     processes.start(["env"], folder=tmp_path, log=tmp_path / "log").wait()
