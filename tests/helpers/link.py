@@ -21,7 +21,7 @@ class Link:
         self.bytes_per_s = math.inf
         self._target_port = target_port
         self._silent_until_s = 0.0
-        self._sockets = []
+        self._connections = []
         self._lock = threading.Lock()
         self._listener = socket.create_server(("127.0.0.1", 0))
         self.port = self._listener.getsockname()[1]
@@ -33,16 +33,22 @@ class Link:
         self._silent_until_s = time.monotonic() + seconds
 
     def reset(self):
+        """Send each client a reset. The server only sees its input end, and what it still sends is discarded.
+
+        libslirp, the network of a local node, can abort if a connection is reset while its buffer for the node is full.
+        """
         with self._lock:
-            sockets = self._sockets
-            self._sockets = []
-            self.resets += bool(sockets)
-        for sock in sockets:
+            connections = self._connections
+            self._connections = []
+            self.resets += bool(connections)
+        for near, far in connections:
             with suppress(OSError):
-                sock.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
-                # This wakes the thread that reads. The peer sees only the reset.
-                sock.shutdown(socket.SHUT_RD)
-            sock.close()
+                near.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+                # This wakes the thread that reads. The client sees only the reset.
+                near.shutdown(socket.SHUT_RD)
+            near.close()
+            with suppress(OSError):
+                far.shutdown(socket.SHUT_WR)
 
     def close(self):
         # Closing alone does not end a call of accept(), and the sockets of a late connection would stay open.
@@ -63,15 +69,26 @@ class Link:
         except OSError:
             near.close()
             return
-        for source, target in ((near, far), (far, near)):
-            source.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-            threading.Thread(target=self._copy, args=(source, target), daemon=True).start()
+        for sock in (near, far):
+            sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         with self._lock:
-            self._sockets += [near, far]
+            self._connections.append((near, far))
+        threading.Thread(target=self._serve, args=(near, far), daemon=True).start()
+
+    def _serve(self, near, far):
+        sender = threading.Thread(target=self._copy, args=(near, far), daemon=True)
+        sender.start()
+        with far:
+            self._copy(far, near)
+            # Closing before the server does would reset the connection.
+            with suppress(OSError):
+                while far.recv(65536):
+                    pass
+            sender.join()
 
     def _copy(self, source, target):
         with suppress(OSError):
-            while data := source.recv(65536):
+            while (data := source.recv(65536)) and target.fileno() >= 0:
                 self._wait_while_silent()
                 self.reset_after_bytes -= len(data)
                 if self.reset_after_bytes < 0:
