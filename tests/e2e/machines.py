@@ -5,14 +5,14 @@ from __future__ import annotations
 import json
 import random
 import re
+import subprocess
 import zipfile
 from pathlib import Path
 
 from lab.kubernetes.binaries.releases import Releases
 from lab.nodes.contract import NodeOptions
 from lab.nodes.host import find_free_ports, pack
-from lab.nodes.local import image, processes
-from lab.nodes.local import provider as local
+from lab.nodes.local import image, machine, processes
 from tests.e2e import bad_link
 from tests.e2e.fake_control_plane import ControlPlane
 from tests.helpers.link import Link
@@ -58,7 +58,8 @@ class BootingCloud(Cloud):
     """An account whose droplets are local nodes that cloud-init configures.
 
     The file ``ports/ADDRESS`` has the loopback port of a droplet's SSH server, for
-    tests/helpers/simulated_system/sitecustomize.py.
+    tests/helpers/simulated_system/sitecustomize.py. ``crashes`` explains each droplet that had stopped before it was
+    deleted, which the lab can only report as a lost connection.
     """
 
     def __init__(self, folder: Path, disk: image.NodeImage, linux: Path, releases: Releases) -> None:
@@ -75,6 +76,8 @@ class BootingCloud(Cloud):
         self.ports = folder / "ports"
         self.ports.mkdir()
         self.booted: dict[str, tuple[Path, ControlPlane]] = {}
+        self.crashes: list[str] = []
+        self._running: dict[str, list[subprocess.Popen[bytes]]] = {}
 
     def get_address(self, droplet) -> str:
         return f"203.0.113.{droplet['id']}"
@@ -90,6 +93,8 @@ class BootingCloud(Cloud):
 
     def _stop(self, number: str) -> None:
         folder, control_plane = self.booted[number]
+        if crash := machine.explain_exit(folder, self._running.pop(number, [])):
+            self.crashes.append(crash)
         processes.kill_all(folder)
         control_plane.close()
 
@@ -118,5 +123,6 @@ class BootingCloud(Cloud):
         with (folder / "seed.tar").open("wb") as seed:
             pack(seed, texts, binaries)
         options = NodeOptions(vcpus=droplet["vcpus"], memory_mib=droplet["memory"])
-        machine, _ = local.start_user_mode(folder, self.disk, port, options, self.linux)
-        self.on_boot(machine.pid)
+        running = machine.start_user_mode(folder, self.disk, port, options, self.linux)
+        self._running[str(droplet["id"])] = running
+        self.on_boot(running[0].pid)

@@ -145,6 +145,7 @@ def account(cache, artifacts, releases, tmp_path, monkeypatch):
             yield cloud
     finally:
         cloud.stop_all()
+    assert not cloud.crashes, "\n".join(cloud.crashes)
     assert not any(cloud.resources.values())
     assert cloud.against_description == []
 
