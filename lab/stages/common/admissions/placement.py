@@ -68,7 +68,7 @@ class _StageLayout:
 
     def can_find_services(self, pod: ResidentPod) -> bool:
         """Return whether a pod has cluster DNS, or an ``exec`` step can read a variable such as ``DB_PORT``."""
-        has_exec = self.stage.name == "steps" and any(step.exec for step in self.experiment.steps)
+        has_exec = self.stage.name == "steps" and self.experiment.runs_in_containers
         return self.experiment.uses_services or (pod.has_service_links and has_exec)
 
     def locate_object(self, obj: ResidentObject) -> list[str]:

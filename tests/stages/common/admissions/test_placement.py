@@ -329,10 +329,12 @@ def test_an_unrelated_namespace_does_not_separate_a_service_from_the_only_pod(tm
 
 
 EXEC = 'exec = { pod = "web", command = "env" }'
+NODE_EXEC = 'exec = { node = true, command = "env" }'
 
 
 @pytest.mark.parametrize(
-    ("has_links", "action", "expected"), [(True, EXEC, "shop"), (False, EXEC, "lab"), (True, 'wait = "1 s"', "lab")]
+    ("has_links", "action", "expected"),
+    [(True, EXEC, "shop"), (False, EXEC, "lab"), (True, 'wait = "1 s"', "lab"), (True, NODE_EXEC, "lab")],
 )
 def test_a_pod_is_beside_the_services_if_a_step_can_read_its_service_links(tmp_path, has_links, action, expected):
     pod = build_pod("web", "")
