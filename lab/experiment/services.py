@@ -6,10 +6,11 @@ from collections.abc import Collection, Iterator
 
 from lab.core.model import JSON
 from lab.experiment.cases import Case
-from lab.manifest.workloads import SERVICE, Object, get_mapping
+from lab.manifest.workloads import SERVICE, Object, get_mapping, list_mappings
 
 DOMAIN = "cluster.local"
-_ALLOCATED_FIELDS = ("clusterIPs", "externalIPs", "healthCheckNodePort", "ipFamilies", "ipFamilyPolicy")
+_UNIQUE_FIELDS = ("clusterIP", "clusterIPs", "externalIPs", "healthCheckNodePort", "nodePort")
+_ALLOCATED_FIELDS = (*_UNIQUE_FIELDS, "ipFamilies", "ipFamilyPolicy")
 
 
 def list_reachable_hosts(objects: Collection[JSON], cases: Collection[Case], namespace: str) -> set[str]:
@@ -46,11 +47,18 @@ def selects(service: JSON, labels: Object) -> bool:
     return bool(selector) and all(labels.get(key) == value for key, value in selector.items())
 
 
+def has_fixed_address(service: Object) -> bool:
+    """Return whether a Service asks for an address or a node port that no other Service can have."""
+    spec = get_mapping(service, "spec")
+    values = [part.get(key) for part in (spec, *list_mappings(spec, "ports")) for key in _UNIQUE_FIELDS]
+    return any(value and value not in ("None", ["None"]) for value in values)
+
+
 def prepare_service(service: Object) -> JSON:
     """Return a Service without the addresses and node ports that only one Service of one cluster can have."""
     spec = {key: value for key, value in get_mapping(service, "spec").items() if key not in _ALLOCATED_FIELDS}
-    if spec.get("clusterIP") != "None":
-        spec.pop("clusterIP", None)
+    if get_mapping(service, "spec").get("clusterIP") == "None":
+        spec["clusterIP"] = "None"
     if isinstance(spec.get("ports"), list):
         spec["ports"] = [_drop_node_port(port) for port in spec["ports"]]
     return {**service, "spec": spec}

@@ -14,6 +14,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 
 from lab.experiment.model import Experiment
+from lab.experiment.namespaces import DEFAULT
 from lab.experiment.schema import ENFORCE, NAMESPACE
 from lab.experiment.services import selects
 from lab.experiment.substitution.draft import Substitution
@@ -23,8 +24,6 @@ from lab.stages.common.admissions import residents
 from lab.stages.common.admissions.residents import WORKLOAD_COUNT, Resident, ResidentObject, ResidentPod
 from lab.stages.common.pod_use import StagePods
 
-DEFAULT = "default"
-"""Where kubectl puts a manifest without a namespace, unless it is told otherwise."""
 Substitutions = dict[str, dict[Substitution, list[str]]]
 
 

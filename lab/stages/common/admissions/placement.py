@@ -19,9 +19,16 @@ from lab.core.formatting import group_pairs
 from lab.core.model import JSON, sha256_json
 from lab.experiment import dry_runs
 from lab.experiment.model import Experiment
-from lab.experiment.namespaces import SECOND_SHELTER, SYSTEM, SYSTEM_PREFIX, Placement, set_namespace
+from lab.experiment.namespaces import (
+    SECOND_SHELTER,
+    SYSTEM,
+    SYSTEM_PREFIX,
+    Placement,
+    set_namespace,
+    sort_by_likelihood,
+)
 from lab.experiment.schema import NAMESPACE, to_tuple
-from lab.experiment.services import prepare_service, selects
+from lab.experiment.services import has_fixed_address, prepare_service, selects
 from lab.manifest.workloads import NAMESPACED_KINDS, SERVICE, Object, get_mapping, list_mappings
 from lab.stages.common.admissions import assumptions, residents
 from lab.stages.common.admissions.exemptions import POLICY_GROUP, get_parameter_kind
@@ -150,9 +157,11 @@ def _build_placement(layout: _StageLayout) -> Placement:
 
 
 def _copy_object(obj: ResidentObject, namespaces: Sequence[str]) -> list[JSON]:
-    """Return an object for each namespace. Only the first copy of a Service keeps a fixed ``nodePort`` or address."""
-    first, *others = namespaces
-    further = prepare_service(obj.manifest) if obj.kind == SERVICE else obj.manifest
+    """Return an object for each namespace. Only one copy of a Service keeps a fixed ``nodePort`` or address."""
+    if obj.kind != SERVICE:
+        return [set_namespace(obj.manifest, namespace) for namespace in namespaces]
+    first, *others = sort_by_likelihood(namespaces)
+    further = prepare_service(obj.manifest)
     return [set_namespace(obj.manifest, first), *(set_namespace(further, namespace) for namespace in others)]
 
 
@@ -211,6 +220,7 @@ def describe_differences(stage: StagePods, experiment: Experiment) -> list[str]:
             if re.search(rf"""["']{namespace}["']""", json.dumps(obj.manifest | {"metadata": None}, default=str)):
                 lines.append(f"{fact} {obj.kind} {obj.name} treats each as a pod of that namespace: {remedy}")
     lines += _describe_spared_pods(layout) + _describe_separated_services(layout) + _describe_kept_claims(layout)
+    lines += _describe_dropped_addresses(layout)
     if experiment.lab_reference:
         lines += [f"all pods run in lab, so {text}" for text in _describe_shared_namespace(layout)]
     return lines
@@ -242,6 +252,21 @@ def _describe_separated_services(layout: _StageLayout) -> list[str]:
             lines.append(
                 f"the short name and the variables of the Service {service.name} do not reach {', '.join(apart)}: "
                 "if that matters, give each pod and Service the namespace to which it belongs"
+            )
+    return lines
+
+
+def _describe_dropped_addresses(layout: _StageLayout) -> list[str]:
+    """Return a warning for each Service whose copies lack its fixed address or node port, if a stage can notice."""
+    if layout.stage.name != "steps" and not layout.experiment.uses_services:
+        return []
+    lines = []
+    for service in [obj for obj in layout.objects if obj.kind == SERVICE and has_fixed_address(obj.manifest)]:
+        first, *others = sort_by_likelihood(layout.locate_object(service))
+        if others:
+            lines.append(
+                f"the Service {service.name} has its fixed address or node port in {first}, but not in "
+                f"{', '.join(others)}: if that matters, give it the namespace to which it belongs"
             )
     return lines
 

@@ -364,13 +364,41 @@ def test_an_object_without_a_namespace_outlives_a_deleted_one(tmp_path):
     assert locate(load(tmp_path, *objects, cases=cases), "steps")["settings"] == "shop lab"
 
 
-def test_the_copies_of_a_service_do_not_compete_for_its_node_port_or_address(tmp_path):
-    pods = build_pod("web", "shop"), build_pod("post", "blog")
+def load_copied_service(folder, spec, namespaces):
+    pods = [build_pod(f"web-{index}", namespace) for index, namespace in enumerate(namespaces)]
     for pod in pods:
         pod["metadata"]["labels"] = {"app": "web"}
-    shared = {"type": "NodePort", "selector": {"app": "web"}}
-    spec = shared | {"clusterIP": "10.96.0.20", "ports": [{"port": 80, "nodePort": 30080}]}
+    service = build("Service", "front", "", spec | {"selector": {"app": "web"}})
+    return load(folder, service, *pods, cases='steps = [{ name = "a", apply = ["front", "web-0", "web-1"] }]')
 
-    placed = placement.place(CLASS, load(tmp_path, build("Service", "front", "", spec), *pods))
 
-    assert [copy["spec"] for copy in placed.load_documents("front")] == [spec, shared | {"ports": [{"port": 80}]}]
+@pytest.mark.parametrize("order", [list, reversed])
+@pytest.mark.parametrize(("owner", "other"), [("blog", "shop"), ("default", "ci"), ("lab", "default")])
+def test_one_copy_of_a_service_has_its_node_port_and_address_whatever_the_order_of_pods(tmp_path, owner, other, order):
+    spec = {"type": "NodePort", "clusterIP": "10.96.0.20", "ports": [{"port": 80, "nodePort": 30080}]}
+    experiment = load_copied_service(tmp_path, spec, order([owner.removeprefix("lab"), other]))
+
+    copies = placement.place(by_name["steps"], experiment).load_documents("front")
+
+    selector = {"selector": {"app": "web"}}
+    assert {copy["metadata"]["namespace"]: copy["spec"] for copy in copies} == {
+        owner: spec | selector,
+        other: {"type": "NodePort", "ports": [{"port": 80}]} | selector,
+    }
+    assert [f"port in {owner}, but not in {other}:" in line for line in list_warnings(experiment, "steps")] == [True]
+    assert list_warnings(experiment, "class") == []
+
+
+@pytest.mark.parametrize(
+    ("spec", "namespaces"),
+    [
+        ({"clusterIP": "None", "clusterIPs": ["None"]}, ["shop", "blog"]),
+        ({"clusterIP": "", "ipFamilyPolicy": "SingleStack", "ports": [{"nodePort": None}]}, ["shop", "blog"]),
+        ({"clusterIP": "10.96.0.20"}, ["shop", "shop"]),
+    ],
+)
+def test_a_service_that_loses_no_address_gets_no_warning(tmp_path, spec, namespaces):
+    experiment = load_copied_service(tmp_path, spec, namespaces)
+    copies = placement.place(by_name["steps"], experiment).load_documents("front")
+    assert {copy["spec"].get("clusterIP", "") for copy in copies} == {spec["clusterIP"]}
+    assert list_warnings(experiment, "steps") == []
