@@ -10,8 +10,6 @@ from lab.core.model import JSON
 from lab.experiment.schema import ENFORCE, NAMESPACE
 from lab.manifest.workloads import Object
 
-DEFAULT = "default"
-"""Where kubectl puts a manifest without a namespace, unless it is told otherwise."""
 SYSTEM_PREFIX = "kube-"
 SYSTEM = "kube-system"
 SECOND_SHELTER = "lab-system"
@@ -47,11 +45,6 @@ def get_written_namespace(obj: Object) -> str:
 def set_namespace(obj: JSON, namespace: str) -> JSON:
     """Return a copy of an object with ``metadata.namespace`` set to ``namespace``."""
     return obj | {"metadata": obj["metadata"] | {"namespace": namespace}}
-
-
-def sort_by_likelihood(namespaces: Iterable[str]) -> list[str]:
-    """Return the namespaces that have copies of an object: ``lab``, ``default``, and then the others by name."""
-    return sorted(namespaces, key=lambda name: (name != NAMESPACE, name != DEFAULT, name))
 
 
 def find_secured_namespaces(objects: Iterable[JSON], steps: object) -> frozenset[str]:

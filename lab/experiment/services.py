@@ -54,34 +54,22 @@ def has_fixed_address(service: Object) -> bool:
     return any(value and value not in ("None", ["None"]) for value in values)
 
 
+def mentions_address(patch_body: object) -> bool:
+    """Return whether a patch of any type names a field for a Service's address or node port."""
+    return any(field in str(patch_body) for field in _UNIQUE_FIELDS)
+
+
 def prepare_service(service: Object) -> JSON:
     """Return a Service without the addresses and node ports that only one Service of one cluster can have."""
     spec = {key: value for key, value in get_mapping(service, "spec").items() if key not in _ALLOCATED_FIELDS}
     if get_mapping(service, "spec").get("clusterIP") == "None":
         spec["clusterIP"] = "None"
-    if "ports" in spec:
-        spec["ports"] = _drop_node_port(spec["ports"])
+    if isinstance(spec.get("ports"), list):
+        spec["ports"] = [_drop_node_port(port) for port in spec["ports"]]
     return {**service, "spec": spec}
 
 
-def prepare_patch(body: Object | list[object]) -> object:
-    """Return a patch of a Service without the fields that :func:`prepare_service` removes."""
-    if not isinstance(body, list):
-        return prepare_service(body)
-    operations = []
-    for operation in [item for item in body if isinstance(item, dict)]:
-        path = str(operation.get("path")).split("/")
-        if not set(path).isdisjoint(_ALLOCATED_FIELDS):
-            continue
-        sets_ports = "ports" in path and "value" in operation
-        operations.append(operation | {"value": _drop_node_port(operation["value"])} if sets_ports else operation)
-    return operations
-
-
-def _drop_node_port(ports: object) -> object:
-    """Return one port or a list of ports without ``nodePort``."""
-    if isinstance(ports, list):
-        return [_drop_node_port(port) for port in ports]
-    if isinstance(ports, dict):
-        return {key: value for key, value in ports.items() if key != "nodePort"}
-    return ports
+def _drop_node_port(port: object) -> object:
+    if not isinstance(port, dict):
+        return port
+    return {key: value for key, value in port.items() if key != "nodePort"}

@@ -8,13 +8,8 @@ from collections.abc import Callable
 from dataclasses import replace
 from functools import partial
 
-from msgspec import structs
-
 from lab.core.model import CommandError, WaitTimeout
-from lab.experiment.namespaces import sort_by_likelihood
 from lab.experiment.schema import Exec, Patch
-from lab.experiment.services import prepare_patch
-from lab.manifest.workloads import SERVICE
 from lab.nodes.host import Command, Completed
 from lab.preparation.masks.secrets import find_patched_secret
 from lab.preparation.submission.substituted_pods import send_change
@@ -85,7 +80,8 @@ def send_patch(ctx: StageContext, patch: Patch) -> ActionResult:
         send = partial(_patch_object, ctx, patch, target, ctx.experiment.cases[patch.pod].namespace)
         results = [change_pod(ctx, patch.pod, patch.subresource, send)]
     else:
-        results = _patch_copies(ctx, patch)
+        target = str(patch.object)
+        results = [_patch_object(ctx, patch, target, namespace) for namespace in objects.locate(ctx, target)]
     result = next((result for result in results if result.exit_status), results[0])
     return ActionResult(exit=result.exit_status, text=join_output(result))
 
@@ -101,20 +97,6 @@ def change_pod(ctx: StageContext, name: str, subresource: str | None, send: Call
     probe = partial(ctx.kubectl.call, "patch", *target, *flags, check=False, repeatable=True)
     with ctx.judge_as_in_lab(name):
         return send_change(ctx.kubectl, pod, send, probe) if pod else send()
-
-
-def _patch_copies(ctx: StageContext, patch: Patch) -> list[Completed]:
-    """Patch an object in each namespace that has it. Only one copy of a Service gets a fixed address or node port."""
-    target = str(patch.object)
-    first, *others = sort_by_likelihood(objects.locate(ctx, target))
-    further = patch
-    if others and objects.read_kind(ctx, target, first) == SERVICE:
-        further = structs.replace(patch, body=prepare_patch(patch.read_body()))
-    result = _patch_object(ctx, patch, target, first)
-    if result.exit_status and further is not patch:
-        # The other copies would accept the rest of a patch that was refused for its address.
-        return [result]
-    return [result, *(_patch_object(ctx, further, target, namespace) for namespace in others)]
 
 
 def _patch_object(ctx: StageContext, patch: Patch, target: str, namespace: str, *flags: str) -> Completed:

@@ -87,8 +87,3 @@ def locate(ctx: StageContext, target: str) -> list[str]:
         if result.stdout:
             by_uid.setdefault(result.stdout, namespace)
     return list(by_uid.values()) or [NAMESPACE]
-
-
-def read_kind(ctx: StageContext, target: str, namespace: str) -> str:
-    """Return the kind of an existing object, such as ``Service`` for ``svc/front``."""
-    return ctx.kubectl.call("get", target, "-n", namespace, "-o", "jsonpath={.kind}", repeatable=True).stdout

@@ -1,6 +1,5 @@
 """How steps name objects, and in which namespaces they act on them."""
 
-import json
 from unittest.mock import Mock
 
 import pytest
@@ -33,13 +32,11 @@ def plan(folder, objects, action):
     return experiment
 
 
-def run_last_step(experiment, uids=(), kind="ConfigMap", refusal=""):
+def run_last_step(experiment, uids=()):
     """Return the calls of kubectl that change something. ``uids`` has what `kubectl get` finds in each namespace."""
 
     def call(verb, *args, **options):
-        if verb != "get":
-            return Completed(exit_status=1 if refusal else 0, stdout="", stderr=refusal, seconds=0)
-        found = kind if "{.kind}" in args[-1] else dict(uids).get(args[2], "")
+        found = dict(uids).get(args[2], "") if verb == "get" else ""
         return Completed(exit_status=0, stdout=found, stderr="", seconds=0)
 
     ctx = Mock(experiment=placement.place(STEPS, experiment))
@@ -98,44 +95,6 @@ def test_a_step_acts_on_each_copy_of_an_object_without_a_namespace(tmp_path, act
 def test_a_patch_reaches_each_copy_once(tmp_path, uids, expected):
     experiment = plan(tmp_path, [build_settings("")], 'patch = { object = "cm/settings", body = {} }')
     assert [call.args[3] for call in run_last_step(experiment, uids)] == expected
-
-
-PORT = {"port": 80}
-NODE_PORT = PORT | {"nodePort": 30081}
-RETYPE = {"op": "replace", "path": "/spec/type", "value": "NodePort"}
-
-
-def patch_service(folder, body, **answers):
-    """Return the body that each copy of a Service gets, by namespace."""
-    patch_type = "json" if isinstance(body, list) else "merge"
-    action = f"""patch = {{ object = "svc/front", type = "{patch_type}", body = '{json.dumps(body)}' }}"""
-    experiment = plan(folder, [build("Service", "front", "", {})], action)
-    calls = run_last_step(experiment, {"shop": "1", "data": "2"}, "Service", **answers)
-    return {call.args[3]: json.loads(call.args[-1]) for call in calls}
-
-
-@pytest.mark.parametrize(
-    ("body", "without_port"),
-    [
-        ({"spec": {"type": "NodePort", "ports": [NODE_PORT]}}, {"spec": {"type": "NodePort", "ports": [PORT]}}),
-        ([RETYPE, {"op": "add", "path": "/spec/ports/0/nodePort", "value": 30081}], [RETYPE]),
-        (
-            [{"op": "add", "path": "/spec/ports/-", "value": NODE_PORT}],
-            [{"op": "add", "path": "/spec/ports/-", "value": PORT}],
-        ),
-        (
-            [{"op": "add", "path": "/spec/ports", "value": [NODE_PORT]}],
-            [{"op": "add", "path": "/spec/ports", "value": [PORT]}],
-        ),
-    ],
-)
-def test_a_patch_gives_its_node_port_to_only_one_copy_of_a_service(tmp_path, body, without_port):
-    assert patch_service(tmp_path, body) == {"data": body, "shop": without_port}
-
-
-def test_no_copy_of_a_service_gets_the_rest_of_a_refused_patch(tmp_path):
-    body = {"spec": {"type": "NodePort", "ports": [NODE_PORT]}}
-    assert patch_service(tmp_path, body, refusal='The Service "front" is invalid') == {"data": body}
 
 
 NAMESAKES = [build_settings("shop"), build_settings("data"), build("Secret", "settings", "shop")]

@@ -6,7 +6,8 @@ With kubectl, ``-n`` would decide. The lab assumes that such a manifest is deplo
   ``shop``. It then runs there. To find Services or share a quota, it joins the other pods, and prefers ``default``.
   A ``kube-*`` namespace is never assumed. If a step deletes ``shop``, the pod stays in ``lab`` with copies of those
   objects.
-* Another object is created beside each pod that it can affect.
+* Another object is created beside each pod that it can affect. A Service with a fixed address or node port can exist
+  only once, so it is created in one of their namespaces.
 """
 
 from __future__ import annotations
@@ -14,7 +15,6 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 
 from lab.experiment.model import Experiment
-from lab.experiment.namespaces import DEFAULT
 from lab.experiment.schema import ENFORCE, NAMESPACE
 from lab.experiment.services import selects
 from lab.experiment.substitution.draft import Substitution
@@ -24,6 +24,8 @@ from lab.stages.common.admissions import residents
 from lab.stages.common.admissions.residents import WORKLOAD_COUNT, Resident, ResidentObject, ResidentPod
 from lab.stages.common.pod_use import StagePods
 
+DEFAULT = "default"
+"""Where kubectl puts a manifest without a namespace, unless it is told otherwise."""
 Substitutions = dict[str, dict[Substitution, list[str]]]
 
 
@@ -57,6 +59,11 @@ def assume_for_object(obj: ResidentObject, pods: Sequence[ResidentPod], objects:
     namespaces = list_assumable(pod for pod in pods if not pod.is_templated) or list_assumable(objects)
     is_needed = any(reaches(obj, pod, objects) for pod in pods)
     return namespaces if len(namespaces) == 1 and not is_needed else []
+
+
+def choose_one(namespaces: Iterable[str]) -> str:
+    """Return the namespace for an object that can exist only once: ``lab``, ``default``, or else the first by name."""
+    return min(namespaces, key=lambda name: (name != NAMESPACE, name != DEFAULT, name))
 
 
 def reaches(obj: ResidentObject, pod: ResidentPod, objects: Sequence[ResidentObject]) -> bool:

@@ -16,19 +16,12 @@ from urllib.parse import urlsplit
 from msgspec import structs
 
 from lab.core.formatting import group_pairs
-from lab.core.model import JSON, sha256_json
+from lab.core.model import sha256_json
 from lab.experiment import dry_runs
 from lab.experiment.model import Experiment
-from lab.experiment.namespaces import (
-    SECOND_SHELTER,
-    SYSTEM,
-    SYSTEM_PREFIX,
-    Placement,
-    set_namespace,
-    sort_by_likelihood,
-)
+from lab.experiment.namespaces import SECOND_SHELTER, SYSTEM, SYSTEM_PREFIX, Placement, set_namespace
 from lab.experiment.schema import NAMESPACE, to_tuple
-from lab.experiment.services import has_fixed_address, prepare_service, selects
+from lab.experiment.services import has_fixed_address, mentions_address, selects
 from lab.manifest.workloads import NAMESPACED_KINDS, SERVICE, Object, get_mapping, list_mappings
 from lab.stages.common.admissions import assumptions, residents
 from lab.stages.common.admissions.exemptions import POLICY_GROUP, get_parameter_kind
@@ -80,6 +73,19 @@ class _StageLayout:
 
     def locate_object(self, obj: ResidentObject) -> list[str]:
         """Return the namespaces in which the stage creates an object."""
+        candidates = self.list_candidates(obj)
+        return [assumptions.choose_one(candidates)] if self.is_unique(obj) else candidates
+
+    def is_unique(self, obj: ResidentObject) -> bool:
+        """Return whether an object is a Service whose manifest, or a patch, asks for a fixed address or node port."""
+        if obj.kind != SERVICE:
+            return False
+        patches = [step.patch for step in self.experiment.steps if step.patch and self.stage.name == "steps"]
+        bodies = [patch.read_body() for patch in patches if str(patch.object).endswith(f"/{obj.name}")]
+        return has_fixed_address(obj.manifest) or any(map(mentions_address, bodies))
+
+    def list_candidates(self, obj: ResidentObject) -> list[str]:
+        """Return the namespace that an object names, and those in which a pod needs it."""
         of_pods = [self.of_pods[pod.name] for pod in self.pods if assumptions.reaches(obj, pod, self.objects)]
         if self.experiment.lab_reference and not (obj.is_system or obj.is_policy):
             own = [NAMESPACE]
@@ -140,7 +146,7 @@ def _build_placement(layout: _StageLayout) -> Placement:
     namespaces = set(pods.values())
     objects = {}
     for case, of_case in group_pairs((obj.case, obj) for obj in layout.objects).items():
-        copies = [copy for obj in of_case for copy in _copy_object(obj, layout.locate_object(obj))]
+        copies = [set_namespace(obj.manifest, name) for obj in of_case for name in layout.locate_object(obj)]
         if others := {copy["metadata"]["namespace"] for copy in copies} - {layout.default}:
             namespaces |= others
             objects[case] = tuple(copies)
@@ -154,15 +160,6 @@ def _build_placement(layout: _StageLayout) -> Placement:
         annotated=frozenset(pods if layout.stage.use.needs_running_pods else pods.keys() - qualified),
         idle_webhooks=tuple(layout.list_idle_webhooks()),
     )
-
-
-def _copy_object(obj: ResidentObject, namespaces: Sequence[str]) -> list[JSON]:
-    """Return an object for each namespace. Only one copy of a Service keeps a fixed ``nodePort`` or address."""
-    if obj.kind != SERVICE:
-        return [set_namespace(obj.manifest, namespace) for namespace in namespaces]
-    first, *others = sort_by_likelihood(namespaces)
-    further = prepare_service(obj.manifest)
-    return [set_namespace(obj.manifest, first), *(set_namespace(further, namespace) for namespace in others)]
 
 
 def _restricts_system(experiment: Experiment) -> bool:
@@ -220,7 +217,7 @@ def describe_differences(stage: StagePods, experiment: Experiment) -> list[str]:
             if re.search(rf"""["']{namespace}["']""", json.dumps(obj.manifest | {"metadata": None}, default=str)):
                 lines.append(f"{fact} {obj.kind} {obj.name} treats each as a pod of that namespace: {remedy}")
     lines += _describe_spared_pods(layout) + _describe_separated_services(layout) + _describe_kept_claims(layout)
-    lines += _describe_dropped_addresses(layout)
+    lines += _describe_single_services(layout)
     if experiment.lab_reference:
         lines += [f"all pods run in lab, so {text}" for text in _describe_shared_namespace(layout)]
     return lines
@@ -256,17 +253,17 @@ def _describe_separated_services(layout: _StageLayout) -> list[str]:
     return lines
 
 
-def _describe_dropped_addresses(layout: _StageLayout) -> list[str]:
-    """Return a warning for each Service whose copies lack its fixed address or node port, if a stage can notice."""
+def _describe_single_services(layout: _StageLayout) -> list[str]:
+    """Return a warning for each Service that is not beside all the pods that it selects, if the stage can notice."""
     if layout.stage.name != "steps" and not layout.experiment.uses_services:
         return []
     lines = []
-    for service in [obj for obj in layout.objects if obj.kind == SERVICE and has_fixed_address(obj.manifest)]:
-        first, *others = sort_by_likelihood(layout.locate_object(service))
-        if others:
+    for service in filter(layout.is_unique, layout.objects):
+        (own,) = layout.locate_object(service)
+        if others := [namespace for namespace in layout.list_candidates(service) if namespace != own]:
             lines.append(
-                f"the Service {service.name} has its fixed address or node port in {first}, but not in "
-                f"{', '.join(others)}: if that matters, give it the namespace to which it belongs"
+                f"the Service {service.name} has a fixed address or node port, so the lab creates it in {own}, and not "
+                f"in {', '.join(others)}: if that matters, give it the namespace to which it belongs"
             )
     return lines
 

@@ -364,29 +364,44 @@ def test_an_object_without_a_namespace_outlives_a_deleted_one(tmp_path):
     assert locate(load(tmp_path, *objects, cases=cases), "steps")["settings"] == "shop lab"
 
 
-def load_copied_service(folder, spec, namespaces):
+def load_service(folder, spec, namespaces, action='wait = "1 s"'):
+    """Return an experiment whose Service names no namespace, and selects a pod in each of these."""
     pods = [build_pod(f"web-{index}", namespace) for index, namespace in enumerate(namespaces)]
     for pod in pods:
         pod["metadata"]["labels"] = {"app": "web"}
     service = build("Service", "front", "", spec | {"selector": {"app": "web"}})
-    return load(folder, service, *pods, cases='steps = [{ name = "a", apply = ["front", "web-0", "web-1"] }]')
+    cases = f'steps = [{{ name = "a", apply = ["front", "web-0", "web-1"] }}, {{ name = "b", {action} }}]'
+    return load(folder, service, *pods, cases=cases)
 
 
 @pytest.mark.parametrize("order", [list, reversed])
-@pytest.mark.parametrize(("owner", "other"), [("blog", "shop"), ("default", "ci"), ("lab", "default")])
-def test_one_copy_of_a_service_has_its_node_port_and_address_whatever_the_order_of_pods(tmp_path, owner, other, order):
-    spec = {"type": "NodePort", "clusterIP": "10.96.0.20", "ports": [{"port": 80, "nodePort": 30080}]}
-    experiment = load_copied_service(tmp_path, spec, order([owner.removeprefix("lab"), other]))
+@pytest.mark.parametrize(("own", "other"), [("blog", "shop"), ("default", "ci"), ("lab", "default")])
+@pytest.mark.parametrize("spec", [{"clusterIP": "10.96.0.20"}, {"ports": [{"port": 80, "nodePort": 30080}]}])
+def test_a_service_with_a_fixed_address_exists_once_whatever_the_order_of_pods(tmp_path, spec, own, other, order):
+    experiment = load_service(tmp_path, spec, order([own.removeprefix("lab"), other]))
 
-    copies = placement.place(by_name["steps"], experiment).load_documents("front")
+    (service,) = placement.place(by_name["steps"], experiment).load_documents("front")
 
-    selector = {"selector": {"app": "web"}}
-    assert {copy["metadata"]["namespace"]: copy["spec"] for copy in copies} == {
-        owner: spec | selector,
-        other: {"type": "NodePort", "ports": [{"port": 80}]} | selector,
-    }
-    assert [f"port in {owner}, but not in {other}:" in line for line in list_warnings(experiment, "steps")] == [True]
+    assert service["metadata"]["namespace"] == own
+    assert service["spec"] == spec | {"selector": {"app": "web"}}
+    assert [f"in {own}, and not in {other}:" in line for line in list_warnings(experiment, "steps")] == [True]
     assert list_warnings(experiment, "class") == []
+
+
+@pytest.mark.parametrize(
+    ("patch", "expected"),
+    [
+        ('body = { spec = { type = "NodePort", ports = [{ port = 80, nodePort = 30080 }] } }', "blog"),
+        ('type = "json", body = [{ op = "add", path = "/spec/ports/0/nodePort", value = 30080 }]', "blog"),
+        ('type = "json", body = [{ op = "add", path = "/spec", value = { externalIPs = ["192.0.2.1"] } }]', "blog"),
+        ('body = { spec = { type = "NodePort" } }', "shop blog"),
+    ],
+)
+def test_a_service_exists_once_if_a_patch_gives_it_a_fixed_address(tmp_path, patch, expected):
+    experiment = load_service(tmp_path, {}, ["shop", "blog"], f'patch = {{ object = "svc/front", {patch} }}')
+    copies = placement.place(by_name["steps"], experiment).load_documents("front")
+    assert " ".join(copy["metadata"]["namespace"] for copy in copies) == expected
+    assert len(list_warnings(experiment, "steps")) == (expected == "blog")
 
 
 @pytest.mark.parametrize(
@@ -397,8 +412,9 @@ def test_one_copy_of_a_service_has_its_node_port_and_address_whatever_the_order_
         ({"clusterIP": "10.96.0.20"}, ["shop", "shop"]),
     ],
 )
-def test_a_service_that_loses_no_address_gets_no_warning(tmp_path, spec, namespaces):
-    experiment = load_copied_service(tmp_path, spec, namespaces)
+def test_a_service_that_can_be_beside_all_its_pods_is_unchanged_and_gets_no_warning(tmp_path, spec, namespaces):
+    experiment = load_service(tmp_path, spec, namespaces)
     copies = placement.place(by_name["steps"], experiment).load_documents("front")
-    assert {copy["spec"].get("clusterIP", "") for copy in copies} == {spec["clusterIP"]}
+    expected = dict.fromkeys(namespaces, spec | {"selector": {"app": "web"}})
+    assert {copy["metadata"]["namespace"]: copy["spec"] for copy in copies} == expected
     assert list_warnings(experiment, "steps") == []
