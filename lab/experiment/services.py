@@ -1,4 +1,4 @@
-"""An experiment's Services: the pods that they select, their host names, and the fields that a cluster allocates."""
+"""An experiment's Services: the pods that they select, their host names, and their fixed addresses."""
 
 from __future__ import annotations
 
@@ -10,7 +10,6 @@ from lab.manifest.workloads import SERVICE, Object, get_mapping, list_mappings
 
 DOMAIN = "cluster.local"
 _UNIQUE_FIELDS = ("clusterIP", "clusterIPs", "externalIPs", "healthCheckNodePort", "nodePort")
-_ALLOCATED_FIELDS = (*_UNIQUE_FIELDS, "ipFamilies", "ipFamilyPolicy")
 
 
 def list_reachable_hosts(objects: Collection[JSON], cases: Collection[Case], namespace: str) -> set[str]:
@@ -57,19 +56,3 @@ def has_fixed_address(service: Object) -> bool:
 def mentions_address(patch_body: object) -> bool:
     """Return whether a patch of any type names a field for a Service's address or node port."""
     return any(field in str(patch_body) for field in _UNIQUE_FIELDS)
-
-
-def prepare_service(service: Object) -> JSON:
-    """Return a Service without the addresses and node ports that only one Service of one cluster can have."""
-    spec = {key: value for key, value in get_mapping(service, "spec").items() if key not in _ALLOCATED_FIELDS}
-    if get_mapping(service, "spec").get("clusterIP") == "None":
-        spec["clusterIP"] = "None"
-    if isinstance(spec.get("ports"), list):
-        spec["ports"] = [_drop_node_port(port) for port in spec["ports"]]
-    return {**service, "spec": spec}
-
-
-def _drop_node_port(port: object) -> object:
-    if not isinstance(port, dict):
-        return port
-    return {key: value for key, value in port.items() if key != "nodePort"}

@@ -11,7 +11,6 @@ from lab.experiment.cases import Case
 from lab.experiment.loading import assemble_experiment
 from lab.experiment.model import Experiment
 from lab.experiment.schema import NAMESPACE
-from lab.experiment.services import prepare_service
 from lab.manifest.controllers import list_new_volumes
 from lab.manifest.owners import select_owner
 from lab.manifest.pods import MEASURED, build_pod, make_pod_name, select_metadata
@@ -118,7 +117,7 @@ def _build_services(namespace: namespaces.Namespace) -> dict[str, Case]:
     cases = {}
     for number, obj in enumerate(namespace.objects):
         if obj["kind"] == SERVICE:
-            prepared = prepare_service(obj)
+            prepared = namespaces.prepare_service(obj)
             service = drop_nulls(_strip_object(prepared, number))
             name = f"{namespace.name}.service.{service['metadata']['name']}"
             cases[name] = Case(

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 
+from lab.core.model import JSON
 from lab.experiment.schema import NAMESPACE
 from lab.experiment.substitution.needs import find_references
 from lab.manifest.workloads import ACCOUNT, CONFIG_KINDS, SERVICE, Object, Workload, get_mapping, get_namespace
@@ -12,6 +13,7 @@ from lab.tools.pods.scope import cite
 
 ADMITTING = ("Namespace", "ResourceQuota")
 """These judge the original pods in a namespace of their own."""
+_ALLOCATED_FIELDS = ("clusterIPs", "externalIPs", "healthCheckNodePort", "ipFamilies", "ipFamilyPolicy")
 
 
 @dataclass(slots=True)
@@ -68,6 +70,22 @@ def merge_warnings(workloads: Sequence[Workload]) -> list[Workload]:
                 warnings.append(warning._replace(text=warning.text + suffix))
         merged.append(replace(workload, warnings=tuple(warnings)))
     return merged
+
+
+def prepare_service(service: Object) -> JSON:
+    """Return a Service without the addresses and ports that belong to another cluster."""
+    spec = {key: value for key, value in get_mapping(service, "spec").items() if key not in _ALLOCATED_FIELDS}
+    if spec.get("clusterIP") != "None":
+        spec.pop("clusterIP", None)
+    if isinstance(spec.get("ports"), list):
+        spec["ports"] = [_drop_node_port(port) for port in spec["ports"]]
+    return {**service, "spec": spec}
+
+
+def _drop_node_port(port: object) -> object:
+    if not isinstance(port, dict):
+        return port
+    return {key: value for key, value in port.items() if key != "nodePort"}
 
 
 def get_name(obj: Object) -> str:
