@@ -53,6 +53,18 @@ def has_fixed_address(service: Object) -> bool:
     return any(value and value not in ("None", ["None"]) for value in values)
 
 
-def mentions_address(patch_body: object) -> bool:
-    """Return whether a patch of any type names a field for a Service's address or node port."""
-    return any(field in str(patch_body) for field in _UNIQUE_FIELDS)
+def sets_fixed_address(patch_body: Object | list[object]) -> bool:
+    """Return whether a patch of any type gives a Service such an address or node port."""
+    if not isinstance(patch_body, list):
+        return has_fixed_address(patch_body)
+    operations = [operation for operation in patch_body if isinstance(operation, dict)]
+    return any(has_fixed_address(_expand_operation(operation)) for operation in operations)
+
+
+def _expand_operation(operation: Object) -> Object:
+    """Return an object that has only the value of a JSON Patch operation, at its path."""
+    value = operation.get("value")
+    for key in reversed(str(operation.get("path")).split("/")[1:]):
+        is_index = key == "-" or key.isdigit()
+        value = [value] if is_index else {key: value}
+    return value if isinstance(value, dict) else {}

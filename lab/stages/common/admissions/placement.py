@@ -21,7 +21,7 @@ from lab.experiment import dry_runs
 from lab.experiment.model import Experiment
 from lab.experiment.namespaces import SECOND_SHELTER, SYSTEM, SYSTEM_PREFIX, Placement, set_namespace
 from lab.experiment.schema import NAMESPACE, to_tuple
-from lab.experiment.services import has_fixed_address, mentions_address, selects
+from lab.experiment.services import has_fixed_address, selects, sets_fixed_address
 from lab.manifest.workloads import NAMESPACED_KINDS, SERVICE, Object, get_mapping, list_mappings
 from lab.stages.common.admissions import assumptions, residents
 from lab.stages.common.admissions.exemptions import POLICY_GROUP, get_parameter_kind
@@ -82,7 +82,7 @@ class _StageLayout:
             return False
         patches = [step.patch for step in self.experiment.steps if step.patch and self.stage.name == "steps"]
         bodies = [patch.read_body() for patch in patches if str(patch.object).endswith(f"/{obj.name}")]
-        return has_fixed_address(obj.manifest) or any(map(mentions_address, bodies))
+        return has_fixed_address(obj.manifest) or any(map(sets_fixed_address, bodies))
 
     def list_candidates(self, obj: ResidentObject) -> list[str]:
         """Return the namespace that an object names, and those in which a pod needs it."""

@@ -395,6 +395,12 @@ def test_a_service_with_a_fixed_address_exists_once_whatever_the_order_of_pods(t
         ('type = "json", body = [{ op = "add", path = "/spec/ports/0/nodePort", value = 30080 }]', "blog"),
         ('type = "json", body = [{ op = "add", path = "/spec", value = { externalIPs = ["192.0.2.1"] } }]', "blog"),
         ('body = { spec = { type = "NodePort" } }', "shop blog"),
+        ('body = { spec = { clusterIP = "None" } }', "shop blog"),
+        ('body = { metadata = { annotations = { note = "needs no nodePort" } } }', "shop blog"),
+        ('type = "json", body = [{ op = "remove", path = "/spec/ports/0/nodePort" }]', "shop blog"),
+        ('type = "json", body = [{ op = "add", path = "/metadata/labels/nodePort", value = "no" }]', "shop blog"),
+        ('type = "json", body = [{ op = "add", path = "/spec/ports/-", value = { nodePort = 30080 } }]', "blog"),
+        ('type = "json", body = [{ op = "add", path = "/spec/externalIPs/0", value = "192.0.2.1" }]', "blog"),
     ],
 )
 def test_a_service_exists_once_if_a_patch_gives_it_a_fixed_address(tmp_path, patch, expected):
