@@ -94,7 +94,11 @@ class _StageLayout:
         # A copy must not replace the object that the user wrote for a namespace.
         taken = {other.written for other in self.objects if (other.kind, other.name) == (obj.kind, obj.name)}
         namespaces = [name for name in (*own, *of_pods) if name == obj.written or name not in taken]
-        return list(dict.fromkeys(map(self._replace_lab, namespaces))) or [self.default]
+        candidates = list(dict.fromkeys(map(self._replace_lab, namespaces)))
+        if not obj.written and self.is_unique(obj) and not depends_on_namespaces(self.stage, self.experiment):
+            # At most one namespace is named. A pod that can find the Service has joined it, so lab needs none.
+            candidates = [name for name in candidates if name != self.default]
+        return candidates or [self.default]
 
     def _assume_for_object(self, obj: ResidentObject) -> list[str]:
         """An object without a namespace outlives a deleted Namespace, as a pod does."""

@@ -378,7 +378,7 @@ def load_service(folder, spec, namespaces, action='wait = "1 s"'):
 @pytest.mark.parametrize(("own", "other"), [("blog", "shop"), ("default", "ci"), ("lab", "default")])
 @pytest.mark.parametrize("spec", [{"clusterIP": "10.96.0.20"}, {"ports": [{"port": 80, "nodePort": 30080}]}])
 def test_a_service_with_a_fixed_address_exists_once_whatever_the_order_of_pods(tmp_path, spec, own, other, order):
-    experiment = load_service(tmp_path, spec, order([own.removeprefix("lab"), other]))
+    experiment = load_service(tmp_path, spec, order([own, other]))
 
     (service,) = placement.place(by_name["steps"], experiment).load_documents("front")
 
@@ -386,6 +386,13 @@ def test_a_service_with_a_fixed_address_exists_once_whatever_the_order_of_pods(t
     assert service["spec"] == spec | {"selector": {"app": "web"}}
     assert [f"in {own}, and not in {other}:" in line for line in list_warnings(experiment, "steps")] == [True]
     assert list_warnings(experiment, "class") == []
+
+
+def test_a_service_with_a_fixed_address_is_in_the_only_named_namespace_whose_quota_may_count_it(tmp_path):
+    experiment = load_service(tmp_path, {"ports": [{"port": 80, "nodePort": 30080}]}, ["", "staging"])
+    (service,) = placement.place(by_name["steps"], experiment).load_documents("front")
+    assert service["metadata"]["namespace"] == "staging"
+    assert list_warnings(experiment, "steps") == []
 
 
 @pytest.mark.parametrize(
