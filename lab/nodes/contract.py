@@ -179,6 +179,13 @@ class Provider(ABC):
         """Raise UsageError if an experiment's own commands need the user's consent. On a temporary node they do not."""
         return
 
+    def check_cpus(self, setting: str = "[node] cpus") -> None:
+        """Raise UsageError if no node can have the CPUs that ``setting`` asks for.
+
+        For a droplet or a host, that number is only a minimum, which is checked when the machine is known.
+        """
+        return
+
     def count_available(self) -> int | None:
         """Return how many more nodes the provider allows at the same time, or None if no limit is known."""
         return None

@@ -87,13 +87,16 @@ def _probe_unknown_releases(cell: Cell, plan: Plan, lab: Lab) -> dict[str, Downl
     return errors
 
 
-def validate_settings(plan: Plan, lab: Lab) -> None:
+def validate_settings(plan: Plan, lab: Lab, *, is_remote: bool = False) -> None:
     """Raise one UsageError that lists every invalid setting and every invalid claim in CLAIM.md.
 
-    Without this check, these mistakes would show only after minutes of work on a node.
+    Without this check, these mistakes would show only after minutes of work on a node. If ``is_remote`` is set,
+    workers on other machines boot the nodes, and each of them checks what its own engine can give.
     """
     experiment = lab.experiment
     checks = _list_checks(plan, lab)
+    if not is_remote:
+        checks.append(lab.provider.check_cpus)
     errors = list(experiment.misnamed)
     for name in _list_used_pods(plan, experiment):
         errors += experiment.mistakes.get(name, ())

@@ -121,6 +121,9 @@ class FakeBackend:
     def require_ready(self):
         pass
 
+    def check_cpus(self, setting=None):
+        pass
+
     def list_warnings(self):
         return []
 

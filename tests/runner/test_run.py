@@ -89,6 +89,9 @@ class Provider:
     def hourly_price(self):
         return self.price
 
+    def check_cpus(self):
+        pass
+
     def builds(self):
         return []
 

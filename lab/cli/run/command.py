@@ -64,7 +64,7 @@ def _execute(flags: Flags) -> int:
     console.set_quiet(flags.quiet)
     set_verbose(flags.verbose or is_verbose())
     requested, lab = make_plan(flags)
-    validate_settings(requested, lab)
+    validate_settings(requested, lab, is_remote=flags.is_remote)
     standings = assess_plan(requested, lab) if flags.missing else []
     reused = list_reusable(standings)
     missing = [standing for standing in standings if standing.needs_run]

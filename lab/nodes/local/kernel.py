@@ -54,9 +54,10 @@ def describe_build_time() -> str:
     return f"once, in about {max(1, minutes)} min"
 
 
-def read_max_cpus() -> int:
-    """Return the maximum number of CPUs that the kernel supports."""
-    return int(_read_config(HERE / "node.config")["CONFIG_NR_CPUS"])
+def read_max_cpus(binary: Path | None = None) -> int:
+    """Return the number of CPUs that a kernel supports. The default is the kernel that the lab builds itself."""
+    config = _parse_config(_run_kernel(binary, "--showconfig").stdout) if binary else {}
+    return int(config.get("CONFIG_NR_CPUS") or _read_config(HERE / "node.config")["CONFIG_NR_CPUS"])
 
 
 def list_missing_features(binary: Path) -> tuple[str, ...]:

@@ -25,6 +25,8 @@ KERNEL_PARAMETERS = (
     "TERM=dumb",
 )
 QEMU_PARAMETERS = ("root=/dev/vda", "rw", "console=ttyS0", "mitigations=off", "psi=1", "panic=5")
+MAX_GUEST_CPUS = 255
+"""The most that a guest of QEMU can address without x2APIC."""
 SHARED_MEMORY = Path("/dev/shm")
 NO_HOST_FILES = "hostfs=/dev/null"
 """Confines hostfs mounts, if the kernel supports them. Unlike a directory, a device cannot be left with ``..``."""

@@ -23,6 +23,7 @@ from lab.nodes.host import Command, Deadline, compute_sha256, find_free_ports
 from lab.nodes.local import debian, image, kernel, kvm, mappings, network, processes, system
 from lab.nodes.local.image import NodeImage
 from lab.nodes.local.machine import (
+    MAX_GUEST_CPUS,
     SHARED_MEMORY,
     explain_exit,
     fits_in_shared_memory,
@@ -121,6 +122,26 @@ class LocalProvider(folders.FolderProvider):
         if archive is None:
             return ()
         return kernel.list_missing_features(self._ensure_kernel())
+
+    def find_cpu_limit(self) -> int:
+        """Return how many CPUs the engine can give. User-Mode Linux would silently boot with fewer than asked for."""
+        if self.engine() == KVM:
+            return MAX_GUEST_CPUS
+        _, archive = kernel.find(self._cache, self._artifacts)
+        return kernel.read_max_cpus(self._ensure_kernel() if archive else None)
+
+    def check_cpus(self, setting: str = "[node] cpus") -> None:
+        """See :class:`lab.nodes.contract.Provider`."""
+        cpus = self._options.vcpus
+        most = self.find_cpu_limit()
+        if cpus <= most:
+            return
+        if self.engine() == KVM:
+            raise UsageError(f"{setting}: a local node has {most} CPUs at most, not {cpus}; ask for fewer")
+        raise UsageError(
+            f"{setting}: without KVM a node has {most} CPUs at most, not {cpus}; "
+            "ask for fewer, or use a machine with KVM, --host or DigitalOcean"
+        )
 
     def describe_own_kernel(self) -> str:
         """See :class:`lab.nodes.contract.Provider`."""
@@ -230,6 +251,7 @@ class LocalProvider(folders.FolderProvider):
         disk = image.ensure(self._cache, self._progress, self._artifacts)
         # Check again: KVM can only be probed once the image exists.
         require(self._find_problems())
+        self.check_cpus()
         self._warn([self._check_engine(), *self._check_versions(), *self._check_kernel()])
         with folders.create_locked(self._folders, folders.generate_id(name)) as folder:
             node = None

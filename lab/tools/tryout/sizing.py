@@ -81,22 +81,16 @@ def estimate_allocatable_mib(memory_mib: int) -> Fraction:
     return Fraction(memory_mib * 31, 32) - 200
 
 
-def check_chosen(chosen: Size, most_cpus: int | None) -> None:
-    """Raise UsageError if no node can have the size that the user has chosen."""
-    errors = []
-    if most_cpus is not None and chosen.cpus > most_cpus:
-        errors.append(f"--node-cpus {chosen.cpus}: without KVM a node has {most_cpus} at most")
+def check_memory(memory_mib: int) -> None:
+    """Raise UsageError if no node can have the memory that the user has chosen."""
     most_mib = find_memory_limit()
-    if chosen.memory_mib and not LEAST_NODE_MIB <= chosen.memory_mib <= most_mib:
+    if not LEAST_NODE_MIB <= memory_mib <= most_mib:
         limit = f"a node on this machine has from {LEAST_NODE_MIB}Mi to {most_mib >> 10}Gi"
-        errors.append(f"--node-memory {chosen.memory_mib}Mi: {limit}")
-    if errors:
-        raise UsageError("\n".join(errors))
+        raise UsageError(f"--node-memory {memory_mib}Mi: {limit}")
 
 
 def size_node(workloads: Sequence[Workload], most_cpus: int | None, least: Size = ANY, chosen: Size = ANY) -> Size:
     """Return the ``chosen`` size, or else one that fits all workloads. Raise UsageError if a node cannot have it."""
-    check_chosen(chosen, most_cpus)
     size = _compute_size(workloads, most_cpus, least, chosen)
     if excess := _explain_excess(workloads, size, most_cpus):
         if len(workloads) == 1:

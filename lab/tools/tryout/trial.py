@@ -7,9 +7,8 @@ from dataclasses import dataclass
 from lab.core.model import Cell, UsageError
 from lab.kubernetes.binaries.releases import KNOWN, Releases
 from lab.nodes import preflight
-from lab.nodes.contract import Provider
-from lab.nodes.local import kernel
-from lab.nodes.local.provider import USER_MODE, choose_engine
+from lab.nodes.contract import NodeOptions, Provider
+from lab.nodes.local.provider import USER_MODE, LocalProvider
 from lab.results.store import Store
 from lab.rules.qos import CLASS_GATES, FIX_GATE
 from lab.runner.cells import make_cells, require_all_items
@@ -38,9 +37,15 @@ class Trial:
 
     def find_cpu_limit(self) -> int | None:
         """Return how many CPUs a node can have under User-Mode Linux, or None if it does not run there."""
-        if self.provider.is_local and choose_engine(self.nodes.cache, self.flags.artifacts) == USER_MODE:
-            return kernel.read_max_cpus()
-        return None
+        if not self.provider.is_local:
+            return None
+        local = self.open_local_provider()
+        return local.find_cpu_limit() if local.engine() == USER_MODE else None
+
+    def open_local_provider(self) -> LocalProvider:
+        """Return a provider of local nodes with the CPUs of ``--node-cpus``."""
+        options = NodeOptions(vcpus=self.flags.node_cpus)
+        return LocalProvider(self.nodes.cache, self.flags.artifacts, options, console.say)
 
 
 def set_up(flags: TryFlags, mode: Mode, nodes: Nodes) -> Trial:
@@ -59,8 +64,10 @@ def set_up(flags: TryFlags, mode: Mode, nodes: Nodes) -> Trial:
     trial = Trial(flags=flags, mode=mode, nodes=nodes, provider=provider, releases=releases, cells=cells)
     if flags.results:
         Store(flags.results).require_writable(cells, (), quick=True)
-    if any(trial.chosen_size):
-        sizing.check_chosen(trial.chosen_size, trial.find_cpu_limit())
+    if flags.node_cpus:
+        trial.open_local_provider().check_cpus("--node-cpus")
+    if flags.node_memory_mib:
+        sizing.check_memory(flags.node_memory_mib)
     return trial
 
 

@@ -8,6 +8,7 @@ from typing import NamedTuple
 
 from lab.manifest.workloads import Workload
 from lab.nodes.contract import MachineSize
+from lab.nodes.local.machine import MAX_GUEST_CPUS
 from lab.tools.tryout import sizing
 from lab.tools.tryout.sizing import Size
 
@@ -16,8 +17,6 @@ USER_MODE_MAX_PODS = 50
 """User-Mode Linux starts this many well within the lab's time limit, also next to a second node."""
 USER_MODE_TURN_PODS = 15
 """The pods of a turn must also be deleted in time, and 50 take almost half of that limit."""
-MAX_GUEST_CPUS = 255
-"""The most that a guest can address without x2APIC."""
 SMALL_NODE = Size(cpus=2, memory_mib=16384)
 """A local node for turns. Under User-Mode Linux, more CPUs cost more time than the turns that they save."""
 LOCAL_STORAGE_MIB = 7900

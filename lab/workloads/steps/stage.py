@@ -19,6 +19,7 @@ from lab.preparation.masks.masked_output import build_masker, mask_output
 from lab.preparation.masks.masking import Masker
 from lab.preparation.masks.secrets import strip_step
 from lab.preparation.real_images import strip_secrets
+from lab.stages.common.admissions.exemptions import EXEMPT
 from lab.stages.common.collecting import inside
 from lab.stages.common.collecting.context import StageContext
 from lab.stages.common.contract import Options, Stage
@@ -63,7 +64,7 @@ def _run_steps(ctx: StageContext) -> None:
     steps = ctx.experiment.steps
     written = [strip_step(table) for table in ctx.experiment.step_tables]
     ctx.save("plan.json", json.dumps({"steps": written}) + "\n")
-    ctx.kubectl.apply(ctx.experiment.render("namespace"))
+    ctx.kubectl.apply(ctx.experiment.render("namespace"), field_manager=EXEMPT)
     # Pods left by an earlier stage would conflict with the first step, or take room on the node.
     ctx.delete_pods(list(ctx.list_pods()))
     ctx.delete_critical()

@@ -1,9 +1,7 @@
 """The experiment that `lab try` builds."""
 
-import pytest
 import yaml
 
-from lab.core.model import UsageError
 from lab.tools.tryout import adhoc, sizing
 from tests.helpers.manifests import parse_workloads
 
@@ -56,11 +54,9 @@ metadata: {name: a, labels: {pod-security.kubernetes.io/enforce: baseline, x: y}
     assert (quota["kind"], len(experiment.cases["lab.objects"].objects)) == ("ResourceQuota", 1)
 
 
-def test_a_chosen_size_is_exact_or_rejected_with_all_reasons():
+def test_a_chosen_size_is_exact():
     pods = parse_workloads(
         "{apiVersion: v1, kind: Pod, spec: {containers: [{name: a, resources: {limits: {cpu: 4}}}]}}", "pod.yaml"
     )
 
     assert sizing.size_node(pods, 8, chosen=sizing.Size(1, 1024)) == (1, 1024)
-    with pytest.raises(UsageError, match=r"--node-cpus 9.*\n--node-memory 100Mi"):
-        sizing.size_node(pods, 8, chosen=sizing.Size(9, 100))
