@@ -4,12 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
 
-import yaml
-
 from lab.core.model import JSON, canonical_json, sha256_text
 from lab.experiment.namespaces import SYSTEM_PREFIX, get_written_namespace
 from lab.experiment.substitution.draft import Substituted
 from lab.experiment.substitution.table import DEFAULTS, substitute_object
+from lab.manifest.documents import dump_documents
 from lab.manifest.workloads import get_mapping
 
 _SPEC_ORDER = (
@@ -27,7 +26,7 @@ def render_pod(substituted: Substituted, security_namespace: str = "") -> str:
     metadata = substituted.pod["metadata"]
     labels = {"lab": "pod", **get_mapping(metadata, "labels")}
     pod = substituted.pod | {"metadata": metadata | {"labels": labels}, "spec": spec}
-    text = yaml.safe_dump_all([*substituted.required, pod], sort_keys=False)
+    text = dump_documents([*substituted.required, pod])
     if all(row.routine for row in substituted.changes) and not security_namespace:
         return text
     # A removed field can still decide the dry run, so it belongs in the stamp.
@@ -43,7 +42,7 @@ def _sort(mapping: JSON, first: Sequence[str]) -> JSON:
 
 def render_placed_objects(documents: Iterable[JSON]) -> str:
     """Render objects that already have their namespaces."""
-    return yaml.safe_dump_all(map(substitute_object, documents), sort_keys=False)
+    return dump_documents(map(substitute_object, documents))
 
 
 def render_objects(
@@ -56,4 +55,4 @@ def render_objects(
         metadata = document["metadata"] | {"namespace": written if written.startswith(SYSTEM_PREFIX) else namespace}
         return substitute(document) | {"metadata": metadata}
 
-    return yaml.safe_dump_all(map(set_namespace, documents), sort_keys=False)
+    return dump_documents(map(set_namespace, documents))

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from pathlib import Path
@@ -12,6 +11,7 @@ import jinja2
 
 from lab.core.bundled import BUNDLED
 from lab.core.model import JSON
+from lab.manifest.documents import dump_flow
 
 TEMPLATES = BUNDLED / "manifests"
 """Every experiment can use the templates of the bundled one."""
@@ -23,6 +23,7 @@ def load_templates(folder: Path, defaults: JSON) -> jinja2.Environment:
     templates = _Templates(loader=loader, undefined=jinja2.StrictUndefined, keep_trailing_newline=True)
     loader.read_ahead(templates)
     templates.filters["flow"] = _format_flow
+    templates.policies["json.dumps_function"] = dump_flow
     templates.globals.update(defaults)
     return templates
 
@@ -63,4 +64,4 @@ def _format_flow(value: Any) -> str:
     """Format a value in YAML flow style; raise UndefinedError for an undefined variable."""
     if isinstance(value, jinja2.Undefined):
         return str(value)
-    return json.dumps(value, sort_keys=True)
+    return dump_flow(value, sort_keys=True)

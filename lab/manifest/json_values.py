@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import math
 import re
 from collections.abc import Generator, Iterator
 from typing import Any
@@ -10,8 +11,16 @@ from typing import Any
 from lab.manifest.numbers import parse_float
 from lab.manifest.yaml_values import Element, get_item_kind, is_object
 
+
+def _parse_finite(text: str) -> float:
+    number = float(text)
+    if not math.isfinite(number):
+        raise ValueError(f"kubectl cannot send the number {text}: put it in quotes if it is a string")
+    return number
+
+
+_STRICT = json.JSONDecoder(parse_float=_parse_finite, parse_constant=_parse_finite)
 _SPACE = re.compile(r"[ \t\n\r]*")
-_STRICT = json.JSONDecoder()
 _AS_KUBECTL = json.JSONDecoder(parse_float=parse_float)
 _SURROGATE = re.compile(r"(\\[^u]|\\u[dD][89abAB]..\\u[dD][c-fC-F]..)|\\u[dD][89a-fA-F]..")
 
@@ -21,6 +30,14 @@ def replace_lone_surrogates(text: str) -> str:
     if "\\ud" not in text and "\\uD" not in text:
         return text
     return _SURROGATE.sub(lambda match: match[1] or "\\ufffd", text)
+
+
+def load_json(text: str) -> Any:
+    """Return the only value of a text, in which ``1.0`` stays a float. Raise ValueError if it is invalid."""
+    try:
+        return _STRICT.decode(replace_lone_surrogates(text))
+    except RecursionError:
+        raise ValueError("nested too deeply") from None
 
 
 def read_json(text: str, start: int, *, strict: bool = False) -> Iterator[Element | tuple[Any, int]]:

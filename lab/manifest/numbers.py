@@ -10,7 +10,7 @@ import yaml
 from lab.core.model import UsageError
 
 NOT_FINITE = re.compile(r"[+-]?\.(?:inf|Inf|INF)|\.(?:nan|NaN|NAN)")
-_INT64 = range(-(1 << 63), 1 << 63)
+INT64 = range(-(1 << 63), 1 << 63)
 _INTEGER = re.compile(r"[+-]?[1-9][0-9]{0,18}")
 
 
@@ -23,7 +23,7 @@ class Numeral(str):
         """Return the value that kubectl sends."""
         if NOT_FINITE.fullmatch(self):
             return float(self.replace(".", ""))
-        if _INTEGER.fullmatch(self) and int(self) in _INT64:
+        if _INTEGER.fullmatch(self) and int(self) in INT64:
             return int(self)
         return parse_float(self)
 
@@ -36,9 +36,19 @@ def parse_float(text: str) -> int | float:
     return number
 
 
+def round_as_kubectl(value: Any) -> Any:
+    """Return a copy in which ``80.0`` is ``80``, and an integer of more than 64 bits has the precision of a float."""
+    if isinstance(value, dict):
+        return {key: round_as_kubectl(child) for key, child in value.items()}
+    if isinstance(value, list | tuple):
+        return [round_as_kubectl(child) for child in value]
+    is_float = isinstance(value, float) or (isinstance(value, int) and value not in INT64)
+    return parse_float(str(value)) if is_float else value
+
+
 def read_integer(value: object) -> int | None:
     """Return the value of an integer field, or None if it has another type."""
-    number = value.to_number() if isinstance(value, Numeral) else value
+    number = value.to_number() if isinstance(value, Numeral) else round_as_kubectl(value)
     return number if type(number) is int else None
 
 

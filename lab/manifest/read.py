@@ -70,7 +70,7 @@ class SourceText:
     first: int = 1
     exact: bool = True
     strict: bool = False
-    """For experiments: repair and skip nothing, and keep PyYAML's types (``0.5`` is a float), as stamps hash them."""
+    """For experiments: repair and skip nothing, and read ``0.5`` as a float, as stamps hash it."""
 
     @functools.cached_property
     def _positions(self) -> Position | None:
@@ -286,8 +286,7 @@ def _parse_document(document: SourceText, file: str) -> Iterator[Problem | _Entr
     """Parse concatenated JSON values, then the rest as YAML, which can also start with a brace."""
     text = replace_lone_surrogates(document.text)
     offset = _skip(text, 0)
-    may_be_json = not document.strict or file.lower().endswith(".json")
-    if not (may_be_json and text.startswith(("{", "["), offset)):
+    if not text.startswith(("{", "["), offset):
         yield from _parse_yaml(document, file, 0)
         return
     line = 0
@@ -306,7 +305,7 @@ def _parse_document(document: SourceText, file: str) -> Iterator[Problem | _Entr
                 else:
                     value, stop = entry
         except ValueError as error:
-            if not document.strict:
+            if not (document.strict and file.lower().endswith(".json")):
                 break
             yield Problem(file, None, f"not JSON: {error}")
             return
@@ -323,10 +322,9 @@ def _parse_yaml(document: SourceText, file: str, yielded: int) -> Iterator[Probl
     if cause := explain_description(document.text):
         yield Problem(file, document.first, cause, document)
         return
-    read_entries = _read_typed_values if document.strict else read_values
     number = 0
     try:
-        for entry in read_entries(document.text):
+        for entry in read_values(document.text, strict=document.strict):
             if isinstance(entry, Element):
                 number += 1
                 if number > yielded:
@@ -343,12 +341,6 @@ def _parse_yaml(document: SourceText, file: str, yielded: int) -> Iterator[Probl
             yield from _parse_yaml(document.derive(repaired), file, max(number, yielded))
         else:
             yield _describe_yaml_error(document, file, error)
-
-
-def _read_typed_values(text: str) -> Iterator[Any]:
-    """Load what :func:`read_values` accepts, with PyYAML's types. That reader limits nesting and aliases."""
-    list(read_values(text))
-    return iter(yaml.load_all(text, Loader=yaml.CSafeLoader))
 
 
 def _repair(text: str) -> str:

@@ -5,10 +5,13 @@ A YAML node tree takes about 50 times the memory of its text, so none is built a
 
 from __future__ import annotations
 
+import base64
 import math
 import re
+import struct
 from collections.abc import Generator, Iterator, Mapping
 from dataclasses import dataclass, field
+from decimal import Decimal
 from typing import Any
 
 import yaml
@@ -22,7 +25,7 @@ from yaml.events import (
     SequenceStartEvent,
 )
 
-from lab.manifest.numbers import NOT_FINITE, Numeral
+from lab.manifest.numbers import INT64, NOT_FINITE, Numeral
 
 MAX_DEPTH = 200
 """The nesting limit: several times the depth of the deepest Kubernetes objects."""
@@ -34,9 +37,14 @@ _LITERALS = {
     **dict.fromkeys(("false", "False", "FALSE", "no", "No", "NO", "off", "Off", "OFF", "n", "N"), False),
 }
 _DECIMAL = re.compile(r"[+-]?(?:0|[1-9][0-9]{0,17})", re.ASCII)
-_OTHER_BASE = re.compile(r"([+-]?)0(?:[xX]([0-9a-fA-F]+)|[bB]([01]+)|[oO]?([0-7]+))", re.ASCII)
+_INTEGER = re.compile(r"[+-]?[1-9][0-9]*")
+_OTHER_BASE = re.compile(r"([+-]?)0(?:[xX]([0-9a-fA-F]+)|[bB]([01]+)|[oO]?([0-7]+))|0b([+-][01]+)")
+_FRACTION = re.compile(r"\.[0-9]+(?:_[0-9]+)*(?:[eE][+-]?[0-9]+(?:_[0-9]+)*)?")
 _FLOAT = re.compile(r"[+-]?(?:\.[0-9]+|[0-9]+(?:\.[0-9]*)?)(?:[eE][+-]?[0-9]+)?", re.ASCII)
-_RESOLVED_TAGS = ("tag:yaml.org,2002:int", "tag:yaml.org,2002:float", "tag:yaml.org,2002:bool")
+_RESOLVED_TAGS = tuple(f"tag:yaml.org,2002:{name}" for name in ("int", "float", "bool", "null"))
+_BINARY_TAG = "tag:yaml.org,2002:binary"
+_NUMBER_STARTS = "+-.0123456789"
+_UINT64 = range(1 << 64)
 
 
 @dataclass(frozen=True, slots=True)
@@ -79,9 +87,12 @@ class Position:
         return node
 
 
-def read_values(text: str) -> Iterator[Element | Any]:
-    """Yield each document's list items, then the document with None in their place. Raise YAMLError if invalid."""
-    reader = _Reader(_LOADER(text).get_event)
+def read_values(text: str, *, strict: bool = False) -> Iterator[Element | Any]:
+    """Yield each document's list items, then the document with None in their place. Raise YAMLError if invalid.
+
+    If ``strict``, ``0.5`` is a float instead of a Numeral, and what kubectl cannot convert to JSON is an error.
+    """
+    reader = _Reader(_LOADER(text).get_event, strict=strict)
     while _seek_document(reader.next):
         reader.anchors.clear()
         event = reader.next()
@@ -100,6 +111,19 @@ def read_values(text: str) -> Iterator[Element | Any]:
             yield value
         else:
             yield reader.read_value(event)
+
+
+def read_documents(text: str) -> Iterator[Any]:
+    """Yield each document whole, with the values that :func:`read_values` gives if it is strict."""
+    reader = _Reader(_LOADER(text).get_event, strict=True)
+    while _seek_document(reader.next):
+        reader.anchors.clear()
+        yield reader.read_value(reader.next())
+
+
+def is_plain_string(text: str) -> bool:
+    """Return whether kubectl reads a text without quotes as a string. It does not for ``Y``, ``08`` or ``4821e07``."""
+    return type(_parse_plain(text)) is str
 
 
 def load_limited(text: str) -> Any:
@@ -142,7 +166,7 @@ def _read_position(next_event: Any, event: Any, key: Any, anchors: dict[Any, Pos
     elif type(event) is MappingStartEvent:
         while type(key := next_event()) is not MappingEndEvent:
             value = _read_position(next_event, next_event(), key, anchors)
-            name = getattr(key, "value", "")
+            name = _format_key(_parse_scalar(key)) if type(key) is ScalarEvent else ""
             if name == "<<":
                 position.children.update(value.children)
             else:
@@ -151,8 +175,9 @@ def _read_position(next_event: Any, event: Any, key: Any, anchors: dict[Any, Pos
 
 
 class _Reader:
-    def __init__(self, next_event: Any) -> None:
+    def __init__(self, next_event: Any, *, strict: bool = False) -> None:
         self.next = next_event
+        self._strict = strict
         self.anchors: dict[str, tuple[Any, int]] = {}
         """The value and node count of each anchor."""
         self._depth = 0
@@ -170,7 +195,7 @@ class _Reader:
         if event.anchor:
             self.anchors[event.anchor] = unfinished
         if kind is ScalarEvent:
-            value: Any = _parse_scalar(event)
+            value: Any = self._read_scalar(event)
         else:
             self._depth += 1
             if self._depth > MAX_DEPTH:
@@ -184,7 +209,7 @@ class _Reader:
                     are_scalars = type(key) is type(child) is ScalarEvent
                     if are_scalars and not (key.anchor or child.anchor or key.value == "<<"):
                         self._count += 1
-                        value[key.value] = _parse_scalar(child)
+                        value[self._read_key(key)] = self._read_scalar(child)
                     else:
                         self.add(value, key, child)
             else:
@@ -199,14 +224,19 @@ class _Reader:
 
     def add(self, mapping: dict[str, Any], key: Any, event: Any) -> None:
         """Read a value into ``mapping[key]``. A merge key overwrites earlier entries."""
-        name = self._read_key(key) if type(key) is not ScalarEvent or key.anchor else key.value
+        name = self._read_key(key)
         if name == "<<" and type(key) is ScalarEvent and not key.style:
             merged = self.read_value(event)
             sources = merged if isinstance(merged, list) else [merged]
+            # The merged keys come first: rendered manifests keep the order, and stamps cover their bytes.
+            earlier = dict(mapping)
+            mapping.clear()
             for source in reversed(sources):
                 if not isinstance(source, dict):
                     raise _make_error("the merge key << needs a mapping", key)
                 mapping.update(source)
+            for earlier_key, value in earlier.items():
+                mapping.setdefault(earlier_key, value)
         else:
             mapping[name] = self.read_value(event)
 
@@ -234,7 +264,20 @@ class _Reader:
         if type(key) not in (ScalarEvent, AliasEvent):
             # A template action, {{ … }}, is valid YAML up to this point.
             raise _make_error("a key must be a string", key)
-        return str(self.read_value(key))
+        value = _parse_scalar(key) if type(key) is ScalarEvent and not key.anchor else self.read_value(key)
+        if type(value) is str:
+            return value
+        if self._strict and not isinstance(value, Numeral | int | float):
+            raise _make_error("a key must be a string: put it in quotes", key)
+        return _format_key(value)
+
+    def _read_scalar(self, event: Any) -> Any:
+        value = _parse_scalar(event)
+        if not (self._strict and isinstance(value, Numeral)):
+            return value
+        if NOT_FINITE.fullmatch(value):
+            raise _make_error(f"kubectl cannot send the number {value}: put it in quotes if it is a string", event)
+        return int(value) if _INTEGER.fullmatch(value) else float(value)
 
     def _resolve_alias(self, event: Any) -> Any:
         value, size = self.anchors.get(event.anchor, (None, 0))
@@ -257,26 +300,83 @@ def _compute_allowed_ratio(count: int) -> float:
 def _parse_scalar(event: Any) -> Any:
     """Return a string, integer, boolean or None. A float is a Numeral, to preserve quantities and versions."""
     text = event.value
+    if event.tag == _BINARY_TAG:
+        return _decode_binary(event)
     if (event.style or event.tag) and event.tag not in _RESOLVED_TAGS:
         return text
+    return _parse_plain(text)
+
+
+def _decode_binary(event: Any) -> str:
+    try:
+        return base64.b64decode(event.value).decode(errors="replace")
+    except ValueError:
+        raise _make_error("a !!binary value must be base64", event) from None
+
+
+def _parse_plain(text: str) -> Any:
+    """Return the value of a scalar without quotes, as ``resolve`` in go-yaml does."""
     if text in _LITERALS:
         return _LITERALS[text]
-    if text[0] not in "+-.0123456789":
+    if text[0] not in _NUMBER_STARTS:
         return text
-    if _DECIMAL.fullmatch(text):
-        return int(text)
+    if NOT_FINITE.fullmatch(text):
+        return Numeral(text)
+    if text[0] == "." and not _FRACTION.fullmatch(text):
+        return text
     plain = text.replace("_", "")
-    if match := _OTHER_BASE.fullmatch(plain):
-        sign, hexadecimal, binary, octal = match.groups()
-        if hexadecimal:
-            return int(sign + hexadecimal, 16)
-        if binary:
-            return int(sign + binary, 2)
-        return int(sign + octal, 8)
     if _DECIMAL.fullmatch(plain):
         return int(plain)
+    if (number := _parse_other_base(plain)) is not None:
+        return number
     is_float = _FLOAT.fullmatch(plain) and math.isfinite(float(plain))
-    return Numeral(plain) if is_float or NOT_FINITE.fullmatch(text) else text
+    return Numeral(plain) if is_float else text
+
+
+def _parse_other_base(text: str) -> int | None:
+    """Return a hexadecimal, binary or octal integer, or None if the text is none or needs more than 64 bits."""
+    match = _OTHER_BASE.fullmatch(text)
+    if not match:
+        return None
+    sign, hexadecimal, binary, octal, signed_binary = match.groups(default="")
+    if hexadecimal:
+        number = int(sign + hexadecimal, 16)
+    elif octal:
+        number = int(sign + octal, 8)
+    else:
+        number = int(signed_binary or sign + binary, 2)
+    is_signed = sign or signed_binary
+    return number if number in (INT64 if is_signed else _UINT64) else None
+
+
+def _format_key(value: Any) -> str:
+    """Return the JSON key that kubectl makes of a YAML key: ``on`` is ``true``, and ``0x1f`` is ``31``."""
+    if value is None:
+        return "null"
+    if isinstance(value, bool):
+        return str(value).lower()
+    if isinstance(value, Numeral):
+        is_integer = _INTEGER.fullmatch(value) and int(value) in INT64
+        return str(int(value)) if is_integer else _format_float32(float(value.to_number()))
+    return _format_float32(value) if isinstance(value, float) else str(value)
+
+
+def _format_float32(number: float) -> str:
+    """Format a number as Go's ``strconv.FormatFloat(number, 'g', -1, 32)`` does, but with YAML's infinity and NaN."""
+    single = _round_to_float32(number)
+    if not math.isfinite(single):
+        return str(single).replace("inf", ".inf").replace("nan", ".nan")
+    candidates = (f"{single:.{digits}e}" for digits in range(9))
+    shortest = next(text for text in candidates if _round_to_float32(float(text)) == single)
+    exponent = int(shortest.partition("e")[2])
+    return f"{Decimal(shortest):f}" if -4 <= exponent < 6 else shortest
+
+
+def _round_to_float32(number: float) -> float:
+    try:
+        return float(struct.unpack("f", struct.pack("f", number))[0])
+    except OverflowError:
+        return math.copysign(math.inf, number)
 
 
 def _make_error(problem: str, event: Any) -> yaml.MarkedYAMLError:

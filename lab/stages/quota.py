@@ -15,8 +15,6 @@ from functools import partial
 from itertools import dropwhile
 from typing import Any
 
-import yaml
-
 from lab.core.formatting import group_pairs
 from lab.core.model import JSON, ParseError, Raw
 from lab.core.partial_text import UnknownPart
@@ -27,6 +25,7 @@ from lab.experiment.render import render_placed_objects
 from lab.experiment.substitution import decisions
 from lab.kubernetes.client.kubectl import parse_object
 from lab.kubernetes.client.responses import is_rejection, list_error_statuses, list_reasons
+from lab.manifest.documents import load_documents
 from lab.nodes.host import Deadline
 from lab.rules.cgroups import BEST_EFFORT
 from lab.rules.messages import QUOTA_NOT_READY, QUOTA_REFUSAL
@@ -138,8 +137,7 @@ def _list_items(document: JSON) -> list[JSON]:
 
 
 def _load_objects(manifest: str) -> list[JSON]:
-    documents = filter(None, yaml.safe_load_all(manifest))
-    return [obj for document in documents for obj in _list_items(document)]
+    return [obj for document in load_documents(manifest) for obj in _list_items(document)]
 
 
 def _render_quota(experiment: Experiment, namespace: str) -> str:

@@ -21,7 +21,7 @@ EXPANDING = "a0: &a0 [x]\n" + "".join(f"a{n + 1}: &a{n + 1} [{f'*a{n}, ' * 9}]\n
 @pytest.mark.parametrize(
     ("body", "cause"),
     [
-        (DEEP, "nested deeper than 200 levels"),
+        (DEEP, "nested deeper than 200 levels|maximum nesting depth"),
         (nest(MAX_DEPTH + 1), "nested deeper than 200 levels"),
         (CIRCULAR, "must be complete"),
         (EXPANDING, "excessive aliasing"),
@@ -36,7 +36,7 @@ def test_a_patch_beyond_the_limits_is_refused(body, cause):
 def test_a_patch_within_the_limits_keeps_its_types():
     assert Patch(pod="web", body=nest(MAX_DEPTH)).read_body()
     body = Patch(pod="web", body=r'{"a": 1.5, "b": null, "c": "\ud83d\ude00"}').read_body()
-    assert body == {"a": 1.5, "b": None, "c": "\ud83d\ude00"}
+    assert body == {"a": 1.5, "b": None, "c": "\U0001f600"}
 
 
 def test_a_template_beyond_the_limits_is_refused(tmp_path):

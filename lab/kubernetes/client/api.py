@@ -8,7 +8,6 @@ from pathlib import Path
 from typing import Any, Self
 
 import requests
-import yaml
 from requests.adapters import HTTPAdapter
 from urllib3.util import Retry
 
@@ -16,6 +15,7 @@ from lab.core.formatting import keep_end
 from lab.core.model import CommandError
 from lab.kubernetes.client.replies import Reply
 from lab.kubernetes.client.responses import Response
+from lab.manifest.documents import dump_request, load_documents
 
 _PATHS = {
     "Namespace": "api/v1/namespaces",
@@ -82,7 +82,7 @@ class Api:
 
     def apply(self, manifest: str, field_manager: str = "") -> bool:
         """Apply all objects server-side. If any kind is unsupported, apply nothing and return False."""
-        documents = [document for document in yaml.safe_load_all(manifest) if document]
+        documents = load_documents(manifest)
         if any(document["kind"] not in _PATHS for document in documents):
             return False
         query = _APPLY_QUERY.format(field_manager=field_manager or "kubectl")
@@ -128,7 +128,7 @@ class Api:
             headers["Content-Type"] = "application/apply-patch+yaml" if method == "PATCH" else "application/json"
             # The server reads one byte beyond its limit, refuses the request, and closes the connection.
             # A client that is still sending then loses the reply.
-            data = json.dumps(body).encode()[: _MAX_BODY_BYTES + 1]
+            data = dump_request(body).encode()[: _MAX_BODY_BYTES + 1]
         try:
             return self._session.request(method, url, data=data, headers=headers, timeout=timeout_s)
         except requests.RequestException as error:

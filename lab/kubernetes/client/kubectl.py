@@ -14,6 +14,7 @@ from lab.experiment.substitution.table import NODE
 from lab.kubernetes.client.replies import Reply
 from lab.kubernetes.client.responses import LOG_STATUS, Response, is_rejection, list_error_statuses
 from lab.kubernetes.client.status import Status, read_status
+from lab.manifest.documents import dump_request
 from lab.nodes.host import Command, Completed, Deadline, Host, wait_until
 
 if TYPE_CHECKING:
@@ -78,7 +79,7 @@ class Kubectl:
         if self.api:
             return self.api.post(path, obj)
         args = ("create", "--raw", path, LOG_STATUS, "-f", "-")
-        return Response.from_kubectl(self.call(*args, stdin=json.dumps(obj), check=False, repeatable=True))
+        return Response.from_kubectl(self.call(*args, stdin=dump_request(obj), check=False, repeatable=True))
 
     def submit(self, path: str, obj: JSON) -> Reply:
         """Send a request as :meth:`post` does, and return the reply with its causes."""
@@ -110,7 +111,7 @@ class Kubectl:
     def request_deletion(self, namespace: str, names: Sequence[str], grace_s: int = 1) -> None:
         """Delete pods gracefully, so that they stay listed until the kubelet has stopped their containers."""
         pods = [f"pod/{name}" for name in names]
-        args = ("-n", namespace, "--ignore-not-found", f"--grace-period={max(1, grace_s)}", "--wait=false")
+        args = ("-n", namespace, "--ignore-not-found", f"--grace-period={max(1, int(grace_s))}", "--wait=false")
         # --ignore-not-found makes a retry safe.
         self.call("delete", *pods, *args, repeatable=True)
 

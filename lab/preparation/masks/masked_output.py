@@ -4,12 +4,11 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-import yaml
-
 from lab.core.model import JSON, ParseError
 from lab.core.partial_text import MAX_MESSAGE_CHARS
 from lab.experiment.cases import HELPERS
 from lab.experiment.model import Experiment
+from lab.manifest.documents import load_documents
 from lab.preparation.masks.masking import Masker
 from lab.preparation.masks.secrets import list_written_secrets
 from lab.stages.common.collecting.context import REJECTED_OBJECTS, StageContext
@@ -24,7 +23,7 @@ def list_objects(experiment: Experiment) -> list[JSON]:
     for name, case in experiment.cases.items():
         if name in experiment.pods or name in HELPERS:
             continue
-        documents = case.objects or yaml.safe_load_all(experiment.render(name))
+        documents = case.objects or load_documents(experiment.render(name))
         objects += [document for document in documents if isinstance(document, dict)]
     return objects
 

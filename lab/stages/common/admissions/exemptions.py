@@ -10,11 +10,10 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
-import yaml
-
 from lab.core.model import JSON
 from lab.experiment.cases import HELPERS
 from lab.experiment.namespaces import SECOND_SHELTER, SYSTEM
+from lab.manifest.documents import dump_documents, load_documents
 from lab.manifest.workloads import Object, get_mapping, list_mappings
 
 HELPER_PODS = [name for name, table in HELPERS.items() if "template" not in table]
@@ -34,11 +33,6 @@ _NOT_IN_SHELTER = {"key": "kubernetes.io/metadata.name", "operator": "NotIn", "v
 _NEVER = {"name": "lab-no-server", "expression": "false"}
 
 
-def load_objects(manifest: str) -> list[JSON]:
-    """Return the documents of a manifest."""
-    return [obj for obj in yaml.load_all(manifest, Loader=yaml.CSafeLoader) if obj]
-
-
 def get_parameter_kind(obj: Object) -> str:
     """Return ``spec.paramKind.kind`` of an admission policy, or an empty string."""
     return str(get_mapping(get_mapping(obj, "spec"), "paramKind").get("kind") or "")
@@ -46,7 +40,7 @@ def get_parameter_kind(obj: Object) -> str:
 
 def exempt(manifest: str, idle_webhooks: Collection[str] = ()) -> str:
     """Return the manifest with the lab's match conditions. The ``idle_webhooks`` then match no request at all."""
-    objects = load_objects(manifest)
+    objects = load_documents(manifest)
     is_changed = False
     for obj in objects:
         if obj["kind"] in ADMISSION_KINDS:
@@ -61,7 +55,7 @@ def exempt(manifest: str, idle_webhooks: Collection[str] = ()) -> str:
                 webhooks.append(_add_conditions(webhook, conditions))
             obj["webhooks"] = webhooks
             is_changed = True
-    return yaml.safe_dump_all(objects, sort_keys=False) if is_changed else manifest
+    return dump_documents(objects) if is_changed else manifest
 
 
 def _exclude_shelter(spec: JSON) -> JSON:

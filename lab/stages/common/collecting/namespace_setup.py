@@ -4,14 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable
 
-import yaml
-
 from lab.core.model import JSON
 from lab.kubernetes.client.kubectl import Kubectl
+from lab.manifest.documents import dump_documents, load_documents
 from lab.manifest.workloads import get_mapping
 from lab.nodes.host import Deadline, wait_until
 from lab.stages.common.admissions import namespace_labels
-from lab.stages.common.admissions.exemptions import EXEMPT, load_objects
+from lab.stages.common.admissions.exemptions import EXEMPT
 from lab.stages.common.admissions.requests import list_quotas
 
 WAIT_S = 60.0
@@ -34,14 +33,14 @@ def create_namespaces(kubectl: Kubectl, manifests: Iterable[str], namespaces: Co
 
     if not namespaces or not (absent := list_unready()):
         return
-    objects = [obj for manifest in manifests for obj in load_objects(manifest)]
+    objects = [obj for manifest in manifests for obj in load_documents(manifest)]
     written = {obj["metadata"]["name"]: obj for obj in objects if obj["kind"] == "Namespace"}
     for name in absent:
         if name in written:
-            kubectl.apply(yaml.safe_dump(written[name]))
+            kubectl.apply(dump_documents([written[name]]))
         else:
             bare = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}}
-            kubectl.apply(yaml.safe_dump(bare), field_manager=EXEMPT)
+            kubectl.apply(dump_documents([bare]), field_manager=EXEMPT)
     wait_until("the default ServiceAccount of each namespace", probe, Deadline.after(WAIT_S), interval_s=0.2)
 
 
@@ -64,7 +63,7 @@ def remove_objects(kubectl: Kubectl, objects: Collection[JSON]) -> None:
     """Delete objects. A Namespace only loses its labels, because the next stage may need what is in it."""
     others = [obj for obj in objects if obj["kind"] != "Namespace"]
     if others:
-        kubectl.call("delete", "--ignore-not-found", "-f", "-", stdin=yaml.safe_dump_all(others))
+        kubectl.call("delete", "--ignore-not-found", "-f", "-", stdin=dump_documents(others))
     for metadata in [obj["metadata"] for obj in objects if obj["kind"] == "Namespace"]:
         if written := get_mapping(metadata, "labels"):
             labels = namespace_labels.read_labels(kubectl, metadata["name"])

@@ -11,9 +11,10 @@ from msgspec import structs
 from lab.core.model import JSON, LabError, NodeFault
 from lab.experiment.cases import HELPERS
 from lab.experiment.schema import NAMESPACE
+from lab.manifest.documents import load_documents
 from lab.manifest.workloads import NAMESPACED_KINDS
 from lab.stages import by_name
-from lab.stages.common.admissions.exemptions import ADMISSION_KINDS, load_objects
+from lab.stages.common.admissions.exemptions import ADMISSION_KINDS
 from lab.stages.common.collecting.context import StageContext
 
 
@@ -26,7 +27,7 @@ def shelter(ctx: StageContext, stage: str) -> Iterator[StageContext]:
     unchanged.
     """
     experiment = ctx.experiment
-    objects = [obj for manifest in experiment.render_stage(stage).values() for obj in load_objects(manifest)]
+    objects = [obj for manifest in experiment.render_stage(stage).values() for obj in load_documents(manifest)]
     helpers = [name for name in by_name[stage].list_used_pods(experiment) if name in HELPERS]
     exposed = [name for name in helpers if experiment.cases[name].namespace == NAMESPACE]
     if not exposed or not any(map(_may_affect_helpers, objects)):
