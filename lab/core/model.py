@@ -91,14 +91,18 @@ class ProviderRefusal(NodeError):
 
 
 class NodeFault(NodeError):
-    """A node does not meet an assumption of the lab. This ends its cell, and the current stage stores no attempt."""
+    """A node does not meet an assumption of the lab. This ends its cell, and usually discards the current stage."""
 
 
 class DiskFull(NodeFault):
     """A disk of this machine ran full. That would fail every cell, so the run starts no further one."""
 
 
-class ComponentRefusal(NodeFault):
+class ComponentExit(NodeFault):
+    """A component, such as the kubelet or the API server, no longer runs."""
+
+
+class ComponentRefusal(ComponentExit):
     """A component exited with an ``error`` of its own that names no fault of the node, as for an invalid setting."""
 
     def __init__(self, message: str, component: str, error: str) -> None:
