@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
@@ -14,7 +15,7 @@ from lab.experiment.substitution.table import NODE
 from lab.kubernetes.client.replies import Reply
 from lab.kubernetes.client.responses import LOG_STATUS, Response, is_rejection, list_error_statuses
 from lab.kubernetes.client.status import Status, read_status
-from lab.manifest.documents import dump_request
+from lab.manifest.documents import dump_request, load_documents
 from lab.nodes.host import Command, Completed, Deadline, Host, wait_until
 
 if TYPE_CHECKING:
@@ -22,6 +23,8 @@ if TYPE_CHECKING:
 
 CLEAN_ENVIRONMENT = ("env", "-i", "KUBERC=off", "/bin/sh", "-c", 'exec "$@"', "sh")
 """Hides the user's kuberc, kubectl variables and proxies. env alone misreads a path that contains ``=``."""
+_NOT_IN_YAML = re.compile("[\x7f-\x9f\ufeff\ufffe\uffff]")
+"""The characters that YAML must escape and kubectl's JSON does not, such as the byte order mark of an embedded file."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -64,7 +67,7 @@ class Kubectl:
         """Apply a manifest server-side, which is idempotent."""
         if self.api and self.api.apply(manifest, field_manager):
             return
-        flags = ("--server-side", "--force-conflicts", *_format_manager(field_manager))
+        flags = (*choose_apply_flags(manifest), *_format_manager(field_manager))
         self.call("apply", *flags, "-f", "-", stdin=manifest, repeatable=True)
 
     def create(self, manifest: str, *, dry_run: bool = False, check: bool = True, field_manager: str = "") -> Completed:
@@ -114,6 +117,15 @@ class Kubectl:
         args = ("-n", namespace, "--ignore-not-found", f"--grace-period={max(1, int(grace_s))}", "--wait=false")
         # --ignore-not-found makes a retry safe.
         self.call("delete", *pods, *args, repeatable=True)
+
+
+def choose_apply_flags(manifest: str) -> tuple[str, ...]:
+    """Return the flags of a server-side apply, unless only a client-side one keeps the manifest's text.
+
+    The API server reads the JSON of a server-side apply as YAML. It refuses U+FEFF, and turns U+0085 into a space.
+    """
+    text = json.dumps(load_documents(manifest), ensure_ascii=False)
+    return () if _NOT_IN_YAML.search(text) else ("--server-side", "--force-conflicts")
 
 
 def _format_manager(field_manager: str) -> list[str]:
