@@ -11,7 +11,7 @@ import jinja2
 
 from lab.core.bundled import BUNDLED
 from lab.core.model import JSON
-from lab.manifest.documents import dump_flow
+from lab.manifest.documents import dump_flow, dump_scalar
 
 TEMPLATES = BUNDLED / "manifests"
 """Every experiment can use the templates of the bundled one."""
@@ -23,6 +23,7 @@ def load_templates(folder: Path, defaults: JSON) -> jinja2.Environment:
     templates = _Templates(loader=loader, undefined=jinja2.StrictUndefined, keep_trailing_newline=True)
     loader.read_ahead(templates)
     templates.filters["flow"] = _format_flow
+    templates.filters["scalar"] = dump_scalar
     templates.policies["json.dumps_function"] = dump_flow
     templates.globals.update(defaults)
     return templates

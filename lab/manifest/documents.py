@@ -45,6 +45,12 @@ def dump_documents(documents: Iterable[Any]) -> str:
     return yaml.dump_all(documents, Dumper=_Dumper, sort_keys=False)
 
 
+def dump_scalar(value: Any) -> str:
+    """Return the text of a name, with quotes only if it would otherwise not be a string, as ``no`` and ``123``."""
+    text = str(value)
+    return text if is_plain_string(text) else dump_flow(text)
+
+
 def dump_request(body: Any) -> str:
     """Return the JSON that kubectl would send for an object or a patch, such as ``80`` for ``80.0``."""
     return dump_flow(round_as_kubectl(body))
