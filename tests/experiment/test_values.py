@@ -1,0 +1,317 @@
+"""Generated values take every path to a real API server, which must store what it stores for plain kubectl.
+
+Set LAB_TEST_SEED to generate other values.
+"""
+
+import json
+import os
+import re
+from dataclasses import replace
+from itertools import count
+from random import Random
+from types import SimpleNamespace
+
+import pytest
+
+from lab.core.model import Cell
+from lab.experiment.loading import read_experiment
+from lab.kubernetes.binaries.releases import Releases
+from lab.kubernetes.upstream import api_server
+from lab.manifest.workloads import CONFIG_KINDS
+from lab.stages import by_name, dry_run, quota
+from lab.tools.tryout.adhoc import build_experiment
+from lab.workloads.steps.actions import execute
+from tests.conftest import NEWEST
+from tests.helpers.manifests import load_workloads
+from tests.helpers.preparation import build_context
+from tests.helpers.scalars import generate_plain, generate_strings, quote, quote_for_toml
+
+RANDOM = Random(os.environ.get("LAB_TEST_SEED", "1"))
+STRINGS = generate_strings(RANDOM, 40)
+PLAIN = generate_plain(RANDOM, 150)
+SCALARS = [*PLAIN, *map(quote, STRINGS)]
+NAMES = (f"case-{number}" for number in count())
+SETUP = """\
+apiVersion: v1
+kind: Namespace
+metadata: {name: lab}
+---
+apiVersion: v1
+kind: ServiceAccount
+metadata: {name: default, namespace: lab}
+---
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata: {name: bags.example.com}
+spec:
+  group: example.com
+  names: {kind: Bag, plural: bags}
+  scope: Namespaced
+  versions:
+  - name: v1
+    served: true
+    storage: true
+    schema: {openAPIV3Schema: {type: object, x-kubernetes-preserve-unknown-fields: true}}
+"""
+"""A Bag stores any key and any value."""
+IDLE = "[cases.idle]\n"
+
+
+@pytest.fixture(scope="module")
+def plain(cache, artifacts):
+    """kubectl without the lab's HTTP client."""
+    releases = Releases(cache=cache, artifacts=artifacts, progress=print)
+    with api_server.start(cache, releases, Cell(distro="upstream", version=NEWEST)) as server:
+        server.wait_ready()
+        server.kubectl.create(SETUP)
+        server.kubectl.call("wait", "--for=condition=Established", "crd/bags.example.com")
+        yield SimpleNamespace(kubectl=replace(server.kubectl, api=None), local=server.kubectl)
+
+
+@pytest.fixture(params=["local", "k3s"])
+def kubectl(request, plain):
+    """Local nodes send common requests over HTTP, and k3s gets all of them from kubectl."""
+    return plain.local if request.param == "local" else plain.kubectl
+
+
+@pytest.fixture
+def name():
+    return next(NAMES)
+
+
+@pytest.fixture
+def open_stage(tmp_path):
+    """Return a function that writes an experiment, and returns the context of a stage and the files that it saves."""
+
+    def open_with(kubectl, stage, files):
+        (tmp_path / "manifests").mkdir(exist_ok=True)
+        for file, text in files.items():
+            (tmp_path / "manifests" / file).write_text(text)
+        saved = {}
+        return build_context(build_cluster(kubectl), read_experiment(tmp_path), saved.__setitem__, stage), saved
+
+    return open_with
+
+
+def build_cluster(kubectl):
+    node = SimpleNamespace(host=SimpleNamespace(run=lambda command: None))
+    return SimpleNamespace(kubectl=kubectl, node=node, check_processes=lambda: None)
+
+
+def ask_kubectl(plain, manifest, *, check=True):
+    """Return the objects that `kubectl create` would store."""
+    args = ("create", "--dry-run=server", "-n", "lab", "-o", "json", "-f", "-")
+    output = plain.kubectl.call(*args, stdin=manifest, check=check).stdout
+    return [json.loads(text) for text in re.split(r"(?m)^(?=\{)", output) if text]
+
+
+def read_stored(plain, path, name, namespace="lab"):
+    group = "apis/example.com/v1" if path == "bags" else "api/v1"
+    return json.loads(plain.local.raw(f"/{group}/namespaces/{namespace}/{path}/{name}"))
+
+
+def write_entries(scalars, indent):
+    return "".join(f"{' ' * indent}k{number}: {scalar}\n" for number, scalar in enumerate(scalars))
+
+
+def write_content():
+    """Return every scalar as a value and as a key."""
+    keys = "".join(f"  - ? {scalar}\n    : 1\n" for scalar in SCALARS)
+    return f"content:\n  values:\n{write_entries(SCALARS, 4)}  keys:\n{keys}"
+
+
+def write_bag(name, content=""):
+    return f"apiVersion: example.com/v1\nkind: Bag\nmetadata: {{name: {name}}}\n{content}"
+
+
+def write_config_map(name):
+    data = write_entries(map(quote, STRINGS), 2)
+    return f"apiVersion: v1\nkind: ConfigMap\nmetadata: {{name: {name}}}\ndata:\n  on: 12:30\n  0x1f: =\n{data}"
+
+
+def write_pod(name):
+    variables = "".join(f"    - {{name: V{number}, value: {quote(text)}}}\n" for number, text in enumerate(STRINGS))
+    return f"""\
+apiVersion: v1
+kind: Pod
+metadata:
+  name: {name}
+  annotations:
+    y: 2026-03-01T10:00:00Z
+    1.0: 12:30
+    script: |
+      echo 🚀
+        echo "="
+{write_entries(map(quote, STRINGS), 4)}\
+spec:
+  activeDeadlineSeconds: 1e3
+  securityContext: {{fsGroup: 0o644, supplementalGroups: [08, 1_000, 0x1f, 2.0]}}
+  containers:
+  - name: app
+    image: lab.local/busybox:1
+    resources: {{requests: {{cpu: 0.10, memory: 1e8}}}}
+    env:
+{variables}"""
+
+
+def select_values(pod):
+    """Return the fields of ``write_pod``."""
+    spec = pod["spec"]
+    container = spec["containers"][0]
+    annotations = {key: value for key, value in pod["metadata"]["annotations"].items() if "/" not in key}
+    return annotations, spec["activeDeadlineSeconds"], spec["securityContext"], container["resources"], container["env"]
+
+
+def run_steps(ctx):
+    for step in ctx.experiment.steps:
+        answer, _ = execute(ctx, step)
+        assert not answer.exit, answer.text
+
+
+def write_step(action):
+    return f'[[steps]]\nname = "{next(NAMES)}"\n{action}\n'
+
+
+def test_the_values_include_every_type(plain):
+    (bag,) = ask_kubectl(plain, write_bag("types", write_content()))
+    assert {type(value) for value in bag["content"]["values"].values()} == {str, bool, int, float}
+    assert {"true": 1} in bag["content"]["keys"]
+
+
+@pytest.mark.parametrize("file", ["pod.yaml", "pod.json", "json.yaml"])
+def test_a_pod_of_the_class_and_kernel_stages(plain, kubectl, open_stage, name, file):
+    manifest = write_pod(name)
+    if "json" in file:
+        converted = plain.kubectl.call("label", "--local", "-f", "-", "a=b", "-o", "json", stdin=manifest)
+        manifest = json.dumps(json.loads(converted.stdout))
+    (expected,) = ask_kubectl(plain, manifest)
+    ctx, _ = open_stage(kubectl, "class", {file: manifest})
+    assert ctx.create_pods([name]) == {}
+    assert select_values(read_stored(plain, "pods", name)) == select_values(expected)
+
+
+def test_a_pod_of_the_quota_stage(plain, kubectl, open_stage, name):
+    (expected,) = ask_kubectl(plain, write_pod(name))
+    ctx, _ = open_stage(kubectl, "quota", {"pod.yaml": write_pod(name)})
+    response = ctx.create_pod(name, **quota.POD_OVERRIDES | {"namespace": "lab"})
+    assert not response.exit_status, response.stderr
+    assert select_values(read_stored(plain, "pods", name)) == select_values(expected)
+
+
+@pytest.mark.parametrize("stage", ["class", "steps"])
+def test_objects(plain, open_stage, name, stage):
+    manifest = f"{write_config_map(name)}---\n{write_bag(name, write_content())}"
+    config_map, bag = ask_kubectl(plain, manifest)
+    cases = IDLE + (write_step(f'apply = "{name}"') if stage == "steps" else "")
+    ctx, _ = open_stage(plain.local, stage, {"objects.yaml": manifest, "cases.toml": cases})
+    ctx.apply_objects(by_name[stage])
+    run_steps(ctx)
+    assert read_stored(plain, "configmaps", name)["data"] == config_map["data"]
+    assert read_stored(plain, "bags", name)["content"] == bag["content"]
+
+
+def test_a_pod_that_a_step_applies(plain, open_stage, name):
+    (expected,) = ask_kubectl(plain, write_pod(name))
+    ctx, _ = open_stage(
+        plain.local, "steps", {"pod.yaml": write_pod(name), "cases.toml": write_step(f'apply = "{name}"')}
+    )
+    run_steps(ctx)
+    assert select_values(read_stored(plain, "pods", name)) == select_values(expected)
+
+
+def test_the_file_of_a_static_pod(plain, open_stage, name):
+    """The kubelet reads it with the same library as kubectl."""
+    cases = f'[kubelet]\nstaticPodPath = "/etc/static"\n[cases.{name}]\nstatic = true\n'
+    ctx, _ = open_stage(plain.local, "steps", {"pod.yaml": write_pod(name), "cases.toml": cases})
+    (rendered,) = ask_kubectl(plain, ctx.experiment.render(name))
+    (expected,) = ask_kubectl(plain, write_pod(name))
+    assert select_values(rendered) == select_values(expected)
+
+
+def test_the_dry_run_stage_admits_the_same_pods(plain, kubectl, open_stage, name):
+    scalars = PLAIN if kubectl.api else ["y", "12:30", "08", "="]
+    header = "apiVersion: v1\nkind: Pod\nmetadata: {name: plain-%d}\n"
+    spec = "spec:\n  containers:\n  - name: app\n    image: app\n    args:\n    - %s\n"
+    pods = [header % number + spec % scalar for number, scalar in enumerate(scalars)]
+    manifest = "---\n".join([write_pod(name), *pods])
+    expected = {pod["metadata"]["name"]: pod for pod in ask_kubectl(plain, manifest, check=False)}
+    assert 1 < len(expected) <= len(pods)
+
+    files = {"../pods.yaml": manifest, "cases.toml": '[stages.dry-run]\nmanifest = "pods.yaml"\n'}
+    ctx, saved = open_stage(kubectl, "dry-run", files)
+    dry_run.collect(ctx)
+    records = map(json.loads, saved[dry_run.FILE].splitlines())
+    admitted = {record["pod"]: json.loads(record["stdout"]) for record in records if not record["exit_status"]}
+    assert select_values(admitted.pop(name)) == select_values(expected.pop(name))
+    assert list_arguments(admitted) == list_arguments(expected)
+
+
+def list_arguments(pods):
+    return {name: pod["spec"]["containers"][0]["args"] for name, pod in pods.items()}
+
+
+TOML_VALUES = f"[{', '.join(map(quote_for_toml, STRINGS))}, 0o644, 1e3, 0.5, 1_000, true]"
+STORED_VALUES = [*STRINGS, 420, 1000, 0.5, 1000, True]
+
+
+@pytest.mark.parametrize("form", ["yaml", "json", "table", "operations"])
+def test_a_patch(plain, open_stage, name, form):
+    (bag,) = ask_kubectl(plain, write_bag(name, write_content()))
+    body, expected = {
+        "yaml": (quote_for_toml(write_content()), bag["content"]),
+        "json": (quote_for_toml(json.dumps({"content": bag["content"]})), bag["content"]),
+        "table": (f"{{ content = {TOML_VALUES} }}", STORED_VALUES),
+        "operations": (f'[{{ op = "add", path = "/content", value = {TOML_VALUES} }}]', STORED_VALUES),
+    }[form]
+    plain.kubectl.call("create", "-n", "lab", "-f", "-", stdin=write_bag(name))
+    patch_type = "json" if form == "operations" else "merge"
+    step = write_step(f'patch = {{ object = "bag/{name}", type = "{patch_type}", body = {body} }}')
+    ctx, _ = open_stage(plain.local, "steps", {"cases.toml": IDLE + step})
+    run_steps(ctx)
+    assert read_stored(plain, "bags", name)["content"] == expected
+
+
+def test_a_template_of_a_pod(plain, kubectl, open_stage, name):
+    template = write_pod(name).replace("metadata:\n", "metadata:\n  namespace: lab\n", 1)
+    (expected,) = ask_kubectl(plain, template)
+    files = {"own.j2": f"{{% raw %}}{template}{{% endraw %}}", "cases.toml": f'[cases.{name}]\ntemplate = "own.j2"\n'}
+    ctx, _ = open_stage(kubectl, "class", files)
+    assert ctx.create_pods([name]) == {}
+    assert select_values(read_stored(plain, "pods", name)) == select_values(expected)
+
+
+@pytest.mark.parametrize("jinja_filter", ["tojson", "flow"])
+def test_values_that_a_template_gets_from_toml(plain, open_stage, name, jinja_filter):
+    template = write_bag(f"{name}, namespace: lab", f"content: {{{{ value | {jinja_filter} }}}}\n")
+    cases = f'{IDLE}[cases.{name}]\ntemplate = "own.j2"\nvalue = {TOML_VALUES}\n' + write_step(f'apply = "{name}"')
+    ctx, _ = open_stage(plain.local, "steps", {"own.j2": template, "cases.toml": cases})
+    run_steps(ctx)
+    assert read_stored(plain, "bags", name)["content"] == STORED_VALUES
+
+
+def test_names_in_the_bundled_templates(plain, kubectl, open_stage):
+    pod, priority = ("y", "1e3") if kubectl.api else ("08", "no")
+    cases = f'[cases.{pod}]\npriority_class = "{priority}"\n[stages.class]\nobjects = ["{priority}"]\n'
+    cases += f'[cases.{priority}]\ntemplate = "priorityclass.yaml.j2"\nvalue = 5\n'
+    ctx, _ = open_stage(kubectl, "class", {"cases.toml": cases})
+    kubectl.apply(ctx.experiment.render(priority))
+    assert ctx.create_pods([pod]) == {}
+    assert read_stored(plain, "pods", pod)["spec"]["priorityClassName"] == priority
+
+
+def test_lab_try(plain, kubectl, tmp_path, name):
+    pod = write_pod(name).replace("    env:\n", f"    envFrom: [{{configMapRef: {{name: {name}}}}}]\n    env:\n")
+    manifest = f"{write_config_map(name)}---\n{pod}"
+    config_map, expected = ask_kubectl(plain, manifest)
+    (tmp_path / "pod.yaml").write_text(manifest)
+    workloads = load_workloads(str(tmp_path / "pod.yaml"), extra_kinds=CONFIG_KINDS)
+    experiment = build_experiment(workloads, tmp_path, node={"real_images": True})
+    ctx = build_context(build_cluster(kubectl), experiment, lambda file, text: None)
+    for case in experiment.select_objects("class"):
+        kubectl.apply(experiment.render(case))
+    (case,) = experiment.pods
+    namespace = experiment.cases[case].namespace
+    kubectl.apply(f"apiVersion: v1\nkind: ServiceAccount\nmetadata: {{name: default, namespace: {namespace}}}\n")
+    assert ctx.create_pods([case]) == {}
+    assert read_stored(plain, "configmaps", name, namespace)["data"] == config_map["data"]
+    assert select_values(read_stored(plain, "pods", case, namespace)) == select_values(expected)
