@@ -7,6 +7,8 @@ from functools import lru_cache
 
 from lab.core.model import JSON, UsageError
 from lab.core.texts import read_text
+from lab.experiment.files import Parser
+from lab.experiment.legacy import read_with_pyyaml
 from lab.experiment.model import Experiment
 from lab.experiment.schema import NAMESPACE
 from lab.manifest.read import Item, Problem, SourceText, read
@@ -34,7 +36,8 @@ def read_items(experiment: Experiment, *, required: bool = False) -> Mapping[str
     path = experiment.folder / name
     if not path.is_file():
         raise UsageError(f"{_KEY}: {path} is not a file; its path starts at the folder that has CLAIM.md")
-    return _parse_pods(read_text(path), str(path))
+    parse = read_with_pyyaml if experiment.uses_pyyaml else read
+    return _parse_pods(read_text(path), str(path), parse)
 
 
 def list_objects(experiment: Experiment) -> list[JSON]:
@@ -43,10 +46,10 @@ def list_objects(experiment: Experiment) -> list[JSON]:
 
 
 @lru_cache(maxsize=8)
-def _parse_pods(text: str, file: str) -> Mapping[str, Item]:
+def _parse_pods(text: str, file: str, parse: Parser) -> Mapping[str, Item]:
     """Every stored attempt is compared with the same file."""
     pods: dict[str, Item] = {}
-    for item in read(SourceText(text, strict=True), file):
+    for item in parse(SourceText(text, strict=True), file):
         if isinstance(item, Problem):
             raise UsageError(str(item))
         place = f"{file}:{item.first_line or 1}"

@@ -301,7 +301,7 @@ def _parse_document(document: SourceText, file: str) -> Iterator[Problem | _Entr
                 if isinstance(entry, Element):
                     yielded += 1
                     source = document.derive(entry.text, line + entry.line)
-                    yield from _expand(source, entry.value, entry.kind)
+                    yield from expand_lists(source, entry.value, entry.kind)
                 else:
                     value, stop = entry
         except ValueError as error:
@@ -310,7 +310,7 @@ def _parse_document(document: SourceText, file: str) -> Iterator[Problem | _Entr
             yield Problem(file, None, f"not JSON: {error}")
             return
         part = document.derive(text[offset:stop], line) if stop - offset <= _LONG_JSON else None
-        yield from _expand(part, value)
+        yield from expand_lists(part, value)
         offset = _skip(text, stop)
     if offset < len(text):
         line += text.count("\n", counted, offset)
@@ -329,12 +329,12 @@ def _parse_yaml(document: SourceText, file: str, yielded: int) -> Iterator[Probl
                 number += 1
                 if number > yielded:
                     source = document.derive(entry.text, entry.line)
-                    yield from _expand(source, entry.value, entry.kind)
+                    yield from expand_lists(source, entry.value, entry.kind)
             elif isinstance(entry, str) and _TABLE.match(entry):
                 cause = "this is kubectl's table output, not a manifest: add -o yaml"
                 yield Problem(file, document.first, cause, document)
             else:
-                yield from _expand(document, entry)
+                yield from expand_lists(document, entry)
     except (yaml.YAMLError, RecursionError, ValueError) as error:
         repaired = _repair(document.text)
         if repaired != document.text and not document.strict:
@@ -363,17 +363,18 @@ def _skip(text: str, offset: int) -> int:
     return _BLANK.match(text, offset).end()  # type: ignore[union-attr]
 
 
-def _expand(text: SourceText | None, value: Any, kind: str | None = None, path: KeyPath = ()) -> Iterator[_Entry]:
+def expand_lists(text: SourceText | None, value: Any, kind: str | None = None, path: KeyPath = ()) -> Iterator[_Entry]:
+    """Yield the value itself, or the items of a list such as a PodList."""
     if isinstance(value, list):
         for index, child in enumerate(value):
-            yield from _expand(text, child, None, (*path, index))
+            yield from expand_lists(text, child, None, (*path, index))
         return
     implied = get_item_kind(value) if isinstance(value, dict) else None
     if implied is not None and "items" in value:
         items = value["items"]
         if isinstance(items, list):
             for index, child in enumerate(items):
-                yield from _expand(text, child, implied or None, (*path, "items", index))
+                yield from expand_lists(text, child, implied or None, (*path, "items", index))
             return
         # Go serializes an empty list as `items: null`.
         if items is None and text and text.strict:

@@ -20,8 +20,14 @@ from lab.experiment.substitution.table import NODE
 from lab.manifest.numbers import convert_numerals
 from lab.manifest.pods import build_from_template, build_pod
 from lab.manifest.workloads import Workload
-from lab.results.identity import moved_objects, recorded
-from lab.results.identity.revisions import FIRST_WITH_WRITTEN_LOADS, SOURCES, find_revision, may_have_same_sources
+from lab.results.identity import moved_objects, recorded, retyped_values
+from lab.results.identity.revisions import (
+    FIRST_WITH_KUBECTL_VALUES,
+    FIRST_WITH_WRITTEN_LOADS,
+    SOURCES,
+    find_revision,
+    may_have_same_sources,
+)
 from lab.results.store import Attempt
 from lab.stages import by_name
 from lab.stages.cpu import loads
@@ -60,7 +66,8 @@ def update_digests(
         return {**stored, **manifests, **_select_templated(stored, experiment)}
     built_in = {}
     if attempt.claim_digests is None:
-        as_rendered_then = stage.hash_inputs(experiment.with_legacy_rendering)
+        with_old_values = retyped_values.restore_rendering(attempt, experiment)
+        as_rendered_then = stage.hash_inputs(with_old_values.with_legacy_rendering)
         # Stages of earlier releases used fewer built-in cases.
         for name, digest in manifests.items():
             if name.removeprefix("manifest/") in HELPERS:
@@ -68,7 +75,7 @@ def update_digests(
     elif has_digests(stored, manifests):
         return dict(stored)
     else:
-        as_rendered_then = stage.hash_inputs(_restore_rendering(experiment, find_revision(attempt)))
+        as_rendered_then = stage.hash_inputs(_restore_rendering(experiment, attempt))
     updated = {**built_in, **stored}
     for name, digest in manifests.items():
         if stored.get(name) == as_rendered_then[name]:
@@ -76,13 +83,15 @@ def update_digests(
     return updated
 
 
-def _restore_rendering(experiment: Experiment, revision: int) -> Experiment:
-    """Return the experiment, adjusted to render its manifests as the given older revision of the lab did.
+def _restore_rendering(experiment: Experiment, attempt: Attempt) -> Experiment:
+    """Return the experiment, adjusted to render its manifests as the lab did for a stored measurement.
 
     If nothing differs, the same object is returned, because rendering again is slow.
     """
+    revision = find_revision(attempt)
     if revision >= FIRST_WITH_SAME_RENDERING:
         return experiment
+    experiment = retyped_values.restore_rendering(attempt, experiment)
     if experiment.secured_namespaces:
         cases = {name: structs.replace(case, security_namespace="") for name, case in experiment.cases.items()}
         experiment = replace(experiment, cases=cases, secured_namespaces=frozenset())
@@ -110,6 +119,8 @@ def complete_stamp(attempt: Attempt, current: Mapping[str, Any], experiment: Exp
     inputs, has it. The same holds for the namespaces of a stage's pods and objects.
     """
     completed = moved_objects.update_inputs(attempt, current, experiment)
+    if find_revision(attempt) < FIRST_WITH_KUBECTL_VALUES:
+        completed |= retyped_values.update_inputs(attempt, experiment)
     if _predates_written_loads(attempt) and loads.WRITTEN_NEIGHBOUR in current:
         completed[loads.WRITTEN_NEIGHBOUR] = current[loads.WRITTEN_NEIGHBOUR]
     return Stamp(inputs={**attempt.stamp.inputs, **completed}) if completed else attempt.stamp
