@@ -15,9 +15,10 @@ sh /opt/lab/node-scripts/uml_topology.sh
 modprobe -q -a br_netfilter overlay || true
 systemctl stop k3s 2>/dev/null || true
 systemctl reset-failed k3s 2>/dev/null || true
-# The order of evictions is read from the journal, so that none of its lines may be dropped.
+# The order of evictions is read from the journal, so that none of its lines may be dropped. On a unit, an
+# interval of 0 would select journald's default limit. No program writes a burst of lines within a microsecond.
 systemd-run --quiet --unit=k3s --service-type=notify --property=Delegate=yes --property=KillMode=process \
-    --property=TimeoutStartSec=300 --property=LogRateLimitIntervalSec=0 --property=TasksMax=infinity \
+    --property=TimeoutStartSec=300 --property=LogRateLimitIntervalSec=1us --property=TasksMax=infinity \
     --property=LimitNOFILE=1048576 --property=LimitNPROC=infinity --property=LimitCORE=infinity \
     --property=User=root "$bin/k3s" server && exit
 echo "k3s did not become ready (systemd reports: $(systemctl show --property=Result --value k3s))" >&2

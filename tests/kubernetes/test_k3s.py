@@ -68,3 +68,8 @@ def test_a_k3s_that_exits_before_it_is_ready_is_explained_with_its_own_error(scr
     node.host.run = run
     with pytest.raises(NodeFault, match="no default route"):
         K3s(MagicMock(), scripts, lambda: "amd64").install(node, Cell(distro="k3s", version="v1.37.1+k3s1"), {})
+
+
+def test_the_unit_of_k3s_has_a_rate_limit_that_no_log_can_reach(scripts):
+    # An interval of 0 would select the default of journald.
+    assert "--property=LogRateLimitIntervalSec=1us " in scripts["k3s_start.sh"]
