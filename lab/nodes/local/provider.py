@@ -14,11 +14,11 @@ from pathlib import Path
 from lab.core import disks
 from lab.core.children import prepare_beside
 from lab.core.formatting import count
-from lab.core.model import UsageError
+from lab.core.model import NodeFault, UsageError
 from lab.core.signals import uninterrupted
 from lab.nodes import artifacts as exported
 from lab.nodes import folders, integrity, kernel_parameters
-from lab.nodes.contract import Node
+from lab.nodes.contract import Node, NodeOptions
 from lab.nodes.host import Command, Deadline, compute_sha256, find_free_ports
 from lab.nodes.local import debian, image, kernel, kvm, mappings, network, processes, system
 from lab.nodes.local.image import NodeImage
@@ -42,6 +42,8 @@ TOOLS = {
     USER_MODE: network.TOOLS,
 }
 ADD_SWAP = "fallocate -l {mib}M /swap && chmod 600 /swap && mkswap /swap && swapon /swap"
+COUNT_CPUS = Command(argv=("grep", "--count", "^processor", "/proc/cpuinfo"), repeatable=True)
+"""Unlike ``nproc``, this also counts the CPUs of the kernel parameter ``isolcpus``."""
 BOOT_S = 180.0
 
 
@@ -297,7 +299,7 @@ class LocalProvider(folders.FolderProvider):
             machine_pid=running[0].pid,
             cpu_s=lambda: sum(processes.read_group_cpu_s(process.pid) for process in running),
             read_scheduler_times=processes.SchedulerClock(running[0].pid).read,
-            set_up=partial(_add_swap, host, options.swap_mib),
+            set_up=partial(_set_up, host, options),
             explain_exit=partial(explain_exit, folder, running),
             explain_full_disk=watch.explain,
             explain_hang=self._build_hang_check(running[0].pid),
@@ -397,9 +399,16 @@ class LocalProvider(folders.FolderProvider):
         return []
 
 
-def _add_swap(host: SshHost, swap_mib: int) -> None:
-    if swap_mib:
-        host.run(Command(argv=("sh", "-c", ADD_SWAP.format(mib=swap_mib))))
+def _set_up(host: SshHost, options: NodeOptions) -> None:
+    """Verify the number of CPUs, and add swap. Memory is not compared, because the kernel keeps a part of it."""
+    cpus = int(host.run(COUNT_CPUS).stdout)
+    if cpus != options.vcpus:
+        raise NodeFault(
+            f"the node booted with {count(cpus, 'CPU')} instead of {options.vcpus}; "
+            "ask for that many, or use --host or DigitalOcean"
+        )
+    if options.swap_mib:
+        host.run(Command(argv=("sh", "-c", ADD_SWAP.format(mib=options.swap_mib))))
 
 
 def _remove(folder: Path) -> None:
