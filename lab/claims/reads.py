@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import ast
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from itertools import pairwise
 from typing import TypeAlias
@@ -125,11 +125,18 @@ class _PodName:
     guards: tuple[Guard, ...] = ()
 
 
+@dataclass(frozen=True, slots=True)
+class _Slices:
+    """``parents``, if the names of its slices are known."""
+
+    names: Sequence[str]
+
+
 class _ContainerName:
     """Any key of a pod's ``containers``."""
 
 
-_Options: TypeAlias = "list[_Part | _List | _Pods | _PodName | _ContainerName | Choices | str | None]"
+_Options: TypeAlias = "list[_Part | _List | _Pods | _PodName | _ContainerName | _Slices | Choices | str | None]"
 """What an expression may evaluate to. A string is a constant, and None is anything that holds no further values.
 
 Choices stand for both such a list and its items.
@@ -142,7 +149,7 @@ def list_reads(claim: Claim, shape: Mapping[str, Shape]) -> list[Read]:
 
 
 def find_unknown_choices(claim: Claim, shape: Mapping[str, Shape]) -> list[str]:
-    """Describe every text that a claim compares with fixed words, and that is none of them."""
+    """Describe every text that should be one of some fixed words, such as the names of the slices, and is not."""
     return list(dict.fromkeys(_search(claim, shape).errors))
 
 
@@ -331,7 +338,7 @@ class _Finder:
         self._count(containers, 1, keys)
         self._compare_lists(keys + containers)
         for option in containers:
-            if isinstance(option, _Part) and not _is_list(option):
+            if isinstance(option, _Slices) or (isinstance(option, _Part) and not _is_list(option)):
                 self._select([option], keys)
             else:
                 self.read_all([option])
@@ -356,6 +363,10 @@ class _Finder:
                 selected += option.items
             elif isinstance(option, _Pods):
                 selected.append(replace(option, depth=option.depth - 1) if option.depth else None)
+            elif isinstance(option, _Slices):
+                unknown = [key for key in keys if isinstance(key, str) and key not in option.names]
+                self.errors += [f"unknown slice {key}; available: {', '.join(option.names)}" for key in unknown]
+                selected.append(None)
             elif isinstance(option, _Part):
                 for key in keys:
                     name = key if isinstance(key, str) else None
@@ -393,6 +404,8 @@ class _Finder:
                 self.reads.append(read)
                 if isinstance(child, PodNames):
                     selected.append(_Pods(read, child.depth, has_containers=child.has_containers))
+                elif isinstance(child, Each) and child.kind == "slice" and child.names:
+                    selected.append(_Slices(child.names))
                 else:
                     selected.append(child if isinstance(child, Choices) else None)
         return selected

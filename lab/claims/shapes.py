@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 
 from lab.experiment.model import Experiment
 from lab.experiment.schema import to_tuple
@@ -12,6 +12,10 @@ from lab.stages.common.values.pod_values import name_file
 
 CONDITIONS = ("Ready", "MemoryPressure", "DiskPressure", "PIDPressure", "NetworkUnavailable")
 RESOURCES = ("cpu", "memory", "pods", "ephemeral-storage", "hugepages-2Mi", "hugepages-1Gi")
+SLICES = ("kubepods.slice", "kubepods-burstable.slice", "kubepods-besteffort.slice")
+CGROUP_LAYOUT = ("cgroupRoot", "cgroupDriver")
+"""The settings of the kubelet that change those names."""
+CGROUP_SCRIPTS = frozenset({"pod_cgroups.py", "labnode.py"})
 
 
 def describe_view(stage: str, experiment: Experiment) -> Mapping[str, Shape]:
@@ -29,7 +33,7 @@ def _list_keys(stage: str, experiment: Experiment) -> Keys:
             pods.append(experiment.name_pod(name) if stage == "steps" else name)
             containers += case.containers
     files = to_tuple(experiment.get_settings(stage).files)
-    return {
+    keys: dict[str, Sequence[str]] = {
         "pod": pods,
         "container": list(dict.fromkeys(containers)),
         "step": [step.name for step in experiment.steps],
@@ -37,3 +41,13 @@ def _list_keys(stage: str, experiment: Experiment) -> Keys:
         "condition": CONDITIONS,
         "resource": RESOURCES,
     }
+    if _has_usual_slices(experiment):
+        keys["slice"] = SLICES
+    return keys
+
+
+def _has_usual_slices(experiment: Experiment) -> bool:
+    """Return whether the parents of the pods' cgroups have known names, and the lab's own script reads them."""
+    settings = [experiment.kubelet, *(step.kubelet or {} for step in experiment.steps)]
+    moves_pods = any(name in table for table in settings for name in CGROUP_LAYOUT)
+    return not moves_pods and CGROUP_SCRIPTS.isdisjoint(experiment.edited_scripts)

@@ -79,3 +79,32 @@ def test_the_shapes_have_every_name_of_real_views(folder):
 def test_added_names_do_not_change_the_meaning_of_older_claims(expression):
     view = {"a": Extended({"old": 1}, {"new": 2, "missing": None}), "b": {"old": 1}}
     assert judge(claim(expression), cell_of("v1.37.1"), view).verdict is Verdict.HELD
+
+
+@pytest.mark.parametrize(
+    ("expression", "is_refused"),
+    [
+        ("parents['system.slice'].cpu_weight == 100", True),
+        ("parents['kubepods.slice/kubepods-burstable.slice'].cpu_weight > 1", True),
+        ("'system.slice' in parents", True),
+        ("all(parents[s].cpu_weight > 1 for s in ['kubepods.slice', 'system.slice'])", True),
+        ("parents['kubepods.slice'].cpu_weight > parents['kubepods-besteffort.slice'].cpu_weight", False),
+        ("all(parents['kubepods-' + s + '.slice'].cpu_weight > 0 for s in ['burstable', 'besteffort'])", False),
+        ("all(parents[s].cpu_weight > 0 for s in parents if s != 'system.slice')", False),
+    ],
+)
+def test_a_slice_that_is_never_read_is_refused(expression, is_refused):
+    errors = list(find_errors([claim(expression, "kernel")], GRACE))
+    assert ["unknown slice" in error for error in errors] == [True] * is_refused
+
+
+@pytest.mark.parametrize("setting", [{"cgroupRoot": "/kubelet"}, {"cgroupDriver": "cgroupfs"}])
+def test_a_setting_of_the_kubelet_can_give_the_slices_other_names(setting):
+    subject = claim("parents['kubelet-kubepods.slice'].cpu_weight > 1", "kernel")
+    assert list(find_errors([subject], GRACE))
+    assert not list(find_errors([subject], replace(GRACE, kubelet=setting)))
+
+
+def test_an_edited_script_may_read_any_slice(monkeypatch):
+    monkeypatch.setattr(type(GRACE), "edited_scripts", property(lambda self: frozenset({"pod_cgroups.py"})))
+    assert not list(find_errors([claim("parents['system.slice'].cpu_weight == 100", "kernel")], GRACE))
