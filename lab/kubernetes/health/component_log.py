@@ -9,6 +9,8 @@ from collections.abc import Sequence
 EXCERPT_LINES = 12
 CRASH = re.compile(r"^(panic: |fatal error: |SIG[A-Z]+: )")
 """The first line that the Go runtime prints before a goroutine dump."""
+CONFIG_PANIC = "panic: failed to merge global and in-flight KubeletConfiguration while setting defaults, error: "
+"""How the kubelet rejects the ``featureGates`` of its file, in ``SetDefaults_KubeletConfiguration``. It is no crash."""
 FATAL = re.compile(
     r'^F\d{4} |^E\d{4} .*"command failed"|^Error: |^containerd: |level=fatal|"level":"(fatal|panic)"'
     # k3s logs this, and then stops its components, which log errors of their own.
@@ -30,7 +32,7 @@ NODE_ADVICE = {
 }
 ADVICE_BY_PATTERN = {
     **NODE_ADVICE,
-    r"feature.gate|depends on features": "Check --gate and --gate-leg.",
+    r"feature.gate|depends on features": "Check --gate, --gate-leg, and featureGates under [kubelet] in cases.toml.",
     r"kubelet config": "Check [kubelet] and the steps in cases.toml.",
 }
 """The advice for an error that matches a pattern. Any other error gets none."""
@@ -67,9 +69,11 @@ def explain_delay(component: str, log: str) -> str:
 
 def find_refusal(log: str) -> str:
     """Return the error with which a unit gave up by itself; empty if it crashed, was killed or met a faulty node."""
+    error = find_last_error(log)
+    if error.startswith(CONFIG_PANIC):
+        return error.removeprefix(CONFIG_PANIC)
     if not any(UNIT_FAILED in line for line in select_last_start(log)):
         return ""
-    error = find_last_error(log)
     if any(re.search(pattern, error, re.IGNORECASE) for pattern in (*NODE_ADVICE, UNREACHABLE)):
         return ""
     return KLOG_HEADER.sub("", error)
@@ -79,6 +83,8 @@ def find_last_error(log: str) -> str:
     """Return the start of a crash, else the last fatal entry, else the last error; empty if there is none."""
     lines = select_last_start(log)
     for index, line in enumerate(lines):
+        if line.startswith(CONFIG_PANIC):
+            return line
         if CRASH.match(line):
             return "\n".join(lines[index : index + EXCERPT_LINES])
     return _find_last_entry(lines, FATAL) or _find_last_entry(lines, ERROR_LINE)

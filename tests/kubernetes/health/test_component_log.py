@@ -111,3 +111,18 @@ def test_the_tunnel_error_of_a_healthy_k3s_is_never_quoted(explain, message):
 
     assert explain("k3s", f"{ROUTINE_ERROR}\n{harmless}").endswith(ROUTINE_ERROR)
     assert "proxy" not in explain("k3s", f"{NOISE}\n{harmless}")
+
+
+@pytest.mark.parametrize(
+    "error",
+    ["unrecognized feature gate: Gone", "cannot set feature gate Locked to false, feature is locked to true"],
+)
+def test_a_panic_about_a_feature_gate_is_a_refusal_without_its_stack(error):
+    panic = f"panic: failed to merge global and in-flight KubeletConfiguration while setting defaults, error: {error}"
+    ending = "lab-kubelet.service: Main process exited, code=exited, status=2/INVALIDARGUMENT"
+    log = f"{panic}\n\ngoroutine 1 [running]:\n{ending}\n"
+    crash = f"Starting lab-kubelet.service...\npanic: runtime error: unrecognized feature gate\n{ending}\n"
+
+    assert find_refusal(log) == error
+    assert "goroutine" not in explain_exit("kubelet", log)
+    assert find_refusal(log + crash) == ""
