@@ -36,6 +36,8 @@ PROBLEM = "problem.txt"
 """The raw file that explains why collection ended early."""
 PAUSES = "pauses.json"
 """The raw file that exists if the run was paused during the stage. No value of such an attempt is valid."""
+VALID_STEPS = "valid-steps.txt"
+"""The raw file with the number of steps that count. It exists if a component exited or the connection was lost."""
 LATER = "the claim was written in this form after the measurement: measure again"
 
 MALFORMED = (ArithmeticError, AttributeError, LookupError, RecursionError, TypeError, ValueError)

@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, closing, contextmanager
 
 from lab.claims.judge import PAUSES
-from lab.core.model import NodeFault
+from lab.core.model import NodeFault, TransportError
 from lab.core.signals import repeat_in_thread
 from lab.experiment.model import Experiment
 from lab.kubernetes.contract import PROJECT_FOLDER
@@ -56,23 +56,33 @@ def allows_confinement(stage: Stage, experiment: Experiment) -> bool:
 
 
 @contextmanager
-def watch(stage: Stage, context: StageContext, confinement: Confinement) -> Iterator[None]:
+def watch(stage: Stage, context: StageContext, confinement: Confinement) -> Iterator[Check]:
     """Watch for CPU load, pauses of the lab or node, and hung programs while the ``with`` block runs a stage.
 
     The load samples and any pauses are saved with the stage's output. Raise NodeFault after the block if a program on
-    the node hung.
+    the node hung. The block gets a function that makes the checks of its end at once, as after a step.
     """
+    at_end: list[Check] = []
     every_tick: list[Check] = []
     every_sample: list[Check] = []
     with ExitStack() as stack:
         every_sample.append(stack.enter_context(_record_load(stage, context)))
         every_sample.append(lambda: confinement.release_if_short(context.load))
         if stage.measures_time:
-            every_tick.append(stack.enter_context(_record_pauses(stage, context)))
+            detector = stack.enter_context(_record_pauses(stage, context))
+            every_tick.append(detector.sample)
+            at_end.append(detector.end_step)
         if explain_hang := _choose_hang_check(context):
-            every_sample.append(stack.enter_context(_detect_hangs(explain_hang)))
+            sample_hangs, check_hangs = stack.enter_context(_detect_hangs(explain_hang))
+            every_sample.append(sample_hangs)
+            at_end.append(check_hangs)
         stack.enter_context(_repeat(every_tick, every_sample, context))
-        yield
+
+        def check_now() -> None:
+            for check in at_end:
+                check()
+
+        yield check_now
 
 
 @contextmanager
@@ -132,8 +142,8 @@ def _record_load(stage: Stage, context: StageContext) -> Iterator[Check]:
 
 
 @contextmanager
-def _record_pauses(stage: Stage, context: StageContext) -> Iterator[Check]:
-    """Yield a function that checks whether the lab or the node was paused, and save any pauses after the block.
+def _record_pauses(stage: Stage, context: StageContext) -> Iterator[PauseDetector]:
+    """Yield a detector of the pauses of the lab and the node, and save any pauses after the block.
 
     A pause is put first in ``context.problems``, because it may have caused the other failures.
     """
@@ -142,7 +152,10 @@ def _record_pauses(stage: Stage, context: StageContext) -> Iterator[Check]:
     detector = PauseDetector(context.cluster, outages_s)
     try:
         try:
-            yield detector.sample
+            yield detector
+        except TransportError:
+            detector.ignore_outages_of_current_step()
+            raise
         finally:
             detector.finish()
         detector.compare_node_clock()
@@ -166,19 +179,22 @@ def _choose_hang_check(context: StageContext) -> Callable[[], str] | None:
 
 
 @contextmanager
-def _detect_hangs(explain_hang: Callable[[], str]) -> Iterator[Check]:
-    """Yield a function that checks for a hung program, and raise NodeFault after the block if one was ever seen.
+def _detect_hangs(explain_hang: Callable[[], str]) -> Iterator[tuple[Check, Check]]:
+    """Yield a function that looks for a hung program, and one that also raises NodeFault if one was ever seen.
 
-    A single check at the end of the stage could miss a hang. By then, the hung container may have been killed, for
-    example because its liveness probe failed.
+    The second function runs after the block. A single look at the end of the stage could miss a hang. By then, the hung
+    container may have been killed, for example because its liveness probe failed.
     """
     causes: list[str] = []
 
-    def check() -> None:
+    def sample() -> None:
         if not causes and (cause := explain_hang()):
             causes.append(cause)
 
-    yield check
+    def check() -> None:
+        sample()
+        if causes:
+            raise NodeFault(causes[0])
+
+    yield sample, check
     check()
-    if causes:
-        raise NodeFault(causes[0])

@@ -22,6 +22,7 @@ harm, because the durations that the lab measures by polling are uncertain by a 
 """
 MOST_DRIFT = 0.1
 """The largest fraction by which the monotonic clock is assumed to run fast. Under WSL 2, it gains up to 7 %."""
+CLOCK_STOOD_STILL = "the node's clock stood still"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -54,6 +55,16 @@ class PauseDetector:
         self._stopped_s = 0.0
         self._outages_s = outages_s
         self._earlier_outages = len(outages_s)
+        self._outages_before_step: int | None = None
+
+    def end_step(self) -> None:
+        """Compare the node's clock while the node can still be asked, and note which outages this step has had."""
+        self.compare_node_clock()
+        self._outages_before_step = len(self._outages_s)
+
+    def ignore_outages_of_current_step(self) -> None:
+        """The connection is lost for good. That costs the current step, and cannot have changed the earlier ones."""
+        self._outages_s = self._outages_s[: self._outages_before_step]
 
     def finish(self) -> None:
         """At the end of a stage, complete ``pauses``, the list of periods in which the lab or the node was frozen.
@@ -81,11 +92,13 @@ class PauseDetector:
 
     def compare_node_clock(self) -> None:
         """Add a pause if the node's clock fell behind, as it does while a hypervisor pauses a virtual machine."""
+        if any(pause.cause == CLOCK_STOOD_STILL for pause in self.pauses):
+            return
         # This interval lies within the node's, so a slow command cannot look like a pause.
         elapsed_s = self._measure_elapsed_s()
         node_end_s = self._cluster.read_clock_s()
         if node_end_s is not None and self._node_start_s is not None:
-            self._add("the node's clock stood still", elapsed_s - (node_end_s - self._node_start_s))
+            self._add(CLOCK_STOOD_STILL, elapsed_s - (node_end_s - self._node_start_s))
 
     def _measure_elapsed_s(self) -> float:
         """Return the seconds since the detector was created, corrected for a monotonic clock that runs fast.

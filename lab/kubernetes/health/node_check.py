@@ -1,7 +1,7 @@
 """The node check: verifies what every stage relies on, so that a faulty node causes an error and never a verdict.
 
-It runs after the installation and after every stage. The components must be running, the journal readable, and every
-pod known to the lab. ``/var/lib`` needs STAGE_DISK_MIB above the eviction threshold of k3s; if the pods write files,
+It runs after the installation, every step and every stage. The components must run, the journal be readable, and every
+pod be known to the lab. ``/var/lib`` needs STAGE_DISK_MIB above the eviction threshold of k3s; if the pods write files,
 that is checked only at the start. A local node also fails if this machine's cache disk, or the ``/dev/shm`` that holds
 its memory, has been nearly full.
 """
@@ -12,7 +12,7 @@ import math
 import time
 from collections.abc import Callable, Collection, Sequence
 
-from lab.core.model import JSON, CommandError, ComponentRefusal, NodeFault, WaitTimeout
+from lab.core.model import JSON, CommandError, ComponentExit, ComponentRefusal, NodeFault, WaitTimeout
 from lab.experiment.model import Experiment
 from lab.experiment.substitution.table import NO_SCHEDULER
 from lab.kubernetes.client.kubectl import Kubectl
@@ -114,7 +114,7 @@ def start_units(host: Host, command: Command, units: Sequence[str]) -> str:
         raise
 
 
-def _build_exit_fault(host: Host, unit: str) -> NodeFault:
+def _build_exit_fault(host: Host, unit: str) -> ComponentExit:
     component = _name_component(unit)
     log = read_log(host, unit)
     message = explain_exit(component, log)
@@ -124,7 +124,7 @@ def _build_exit_fault(host: Host, unit: str) -> NodeFault:
             message += f"\nThe last error of its containerd: {error}"
     if refusal := find_refusal(log):
         return ComponentRefusal(message, component, refusal)
-    return NodeFault(message)
+    return ComponentExit(message)
 
 
 def _name_component(unit: str) -> str:

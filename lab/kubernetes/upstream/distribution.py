@@ -16,7 +16,16 @@ from functools import cache
 from pathlib import Path
 from typing import Any
 
-from lab.core.model import GATED_COMPONENTS, Cell, CommandError, Environment, NodeError, NodeFault, TransportError
+from lab.core.model import (
+    GATED_COMPONENTS,
+    Cell,
+    CommandError,
+    ComponentExit,
+    Environment,
+    NodeError,
+    NodeFault,
+    TransportError,
+)
 from lab.experiment.services import DOMAIN
 from lab.kubernetes.binaries.releases import ETCD, KNOWN, KUBERNETES, Binaries, Product, Releases
 from lab.kubernetes.client.api import Api
@@ -178,12 +187,12 @@ class ControlPlane:
         return wait_until(description, probe, Deadline.after(START_S), interval_s=0.1)
 
     def check_alive(self) -> None:
-        """Raise NodeFault with the cause if a component has exited."""
+        """Raise ComponentExit with the cause if a component has exited."""
         for name, process in self._processes.items():
             if process.poll() is not None:
                 log = self._folder / f"{name}.log"
                 text = log.read_text(errors="replace") if log.exists() else ""
-                raise NodeFault(explain_exit(name, text, process.returncode))
+                raise ComponentExit(explain_exit(name, text, process.returncode))
 
     def _build_kubectl(self, binaries: Binaries) -> Kubectl:
         return Kubectl(

@@ -6,6 +6,7 @@ import json
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
+from lab.claims.judge import VALID_STEPS
 from lab.core.formatting import count
 from lab.core.model import JSON, Raw
 from lab.core.old_rules import OldRule
@@ -185,6 +186,8 @@ class StepResult:
     """The evidence that work outside the node has distorted its duration."""
     has_unseen_pressure: bool = False
     """Whether its problem is that the kubelet saw no shortage under a ``press``."""
+    is_lost: bool = False
+    """Whether a component exited or the connection was lost, in this step or an earlier one. It then has no values."""
 
     @property
     def state(self) -> Snapshot | None:
@@ -221,7 +224,11 @@ def parse(raw: Raw) -> StepResults:
     presses = PressTracker()
     waits = Waits.from_raw(raw)
     applied: set[str] = set()
+    valid_steps = int(raw.get(VALID_STEPS, len(plan["steps"])))
     for number, step in enumerate(plan["steps"], start=1):
+        if number > valid_steps:
+            steps[str(step["name"])] = _describe_lost_step(step, number, valid_steps, waits)
+            continue
         prefix = f"{number}-"
         step_files = {file.removeprefix(prefix): text for file, text in raw.items() if file.startswith(prefix)}
         lasting = {file: text for file, text in files.items() if file not in PER_STEP}
@@ -245,6 +252,13 @@ def parse(raw: Raw) -> StepResults:
     engine = Engine.from_raw(raw)
     has_slow_images = has_real_images and engine.is_user_mode
     return StepResults(steps=steps, has_slow_images=has_slow_images, engine=engine)
+
+
+def _describe_lost_step(step: JSON, number: int, valid_steps: int, waits: Waits) -> StepResult:
+    """Return a step without values. Whatever it has saved, no check of the node has followed."""
+    not_taken = _parse_step(step, number, {}, {}, None, waits)
+    problem = "the node failed during the step" if number == valid_steps + 1 else not_taken.problem
+    return replace(not_taken, problem=problem, is_lost=True)
 
 
 def _parse_step(

@@ -1,7 +1,8 @@
 """The steps stage: execute actions on running pods, watch their status, and take a snapshot after each one.
 
 A rejection by the API server is a result, and so is a pod that is stuck for a reason that the kubelet reports. After
-any other timeout, that step and all later ones are unknown: the node may only have been slow.
+any other timeout, that step and all later ones are unknown: the node may only have been slow. The same holds
+if a component exits or the connection is lost; see :mod:`lab.runner.step_checks`.
 """
 
 from __future__ import annotations
@@ -81,6 +82,9 @@ def _run_steps(ctx: StageContext) -> None:
             done = (number - 1) / len(steps)
             ctx.status(f"{number} of {len(steps)}, {step.name}", done)
             ctx = _run_step(ctx, number, step, journal, watch)
+            # The stage's own check follows the last step.
+            if number < len(steps):
+                ctx.end_step(number)
 
 
 def _run_step(ctx: StageContext, number: int, step: Step, journal: Journal, watch: PodWatch) -> StageContext:

@@ -401,7 +401,13 @@ STEP = Record[StepResult](
             rule=NOT_COMPARED,
         ),
         # These texts contain times and UIDs, so the diff compares only whether there is one.
-        Field("problem", lambda step: step.problem, lambda step: step.locate("problem.txt"), rule=NOT_COMPARED),
+        Field(
+            "problem",
+            lambda step: step.problem,
+            lambda step: step.locate("problem.txt"),
+            rule=NOT_COMPARED,
+            view=lambda step: None if step.is_lost else step.problem,
+        ),
         Field("", lambda step: not step.problem, lambda step: step.locate("problem.txt"), quantity="finished"),
         Field("hangs", _read_hangs, _locate_hangs, rule=NOT_COMPARED, view=_view_hangs),
         Field(

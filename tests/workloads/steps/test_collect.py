@@ -8,7 +8,7 @@ from unittest.mock import MagicMock
 import pytest
 import yaml
 
-from lab.core.model import CommandError, ComponentRefusal, WaitTimeout
+from lab.core.model import CommandError, ComponentExit, ComponentRefusal, WaitTimeout
 from lab.experiment.loading import read_experiment
 from lab.experiment.schema import Press, Resize, Step
 from lab.nodes.host import Completed
@@ -107,6 +107,18 @@ def test_a_step_observes_the_effect_of_its_own_action(tmp_path):
 
     assert patches == [{"spec": {"containers": [{"name": "main", "resources": {"limits": {"memory": "64Mi"}}}]}}]
     ctx.save.assert_any_call("1-answer.json", '{"exit": 0, "text": "patched"}\n')
+
+
+def test_the_runner_learns_of_each_step_that_has_ended(tmp_path, monkeypatch):
+    (tmp_path / "manifests").mkdir()
+    (tmp_path / "manifests" / "cases.toml").write_text(CASES)
+    ctx = MagicMock(experiment=read_experiment(tmp_path))
+    monkeypatch.setattr(stage, "_run_step", MagicMock(side_effect=[ctx, ComponentExit("kubelet exited")]))
+
+    with pytest.raises(ComponentExit):
+        by_name["steps"].collect(ctx)
+
+    ctx.end_step.assert_called_once_with(1)
 
 
 def respond(stderr=""):
