@@ -10,7 +10,7 @@ from msgspec.structs import asdict, replace
 
 from lab.core.model import JSON, UsageError
 from lab.experiment.decode import decode
-from lab.experiment.schema import NAMESPACE, POD_TEMPLATE, Load, ManifestCase, TemplateCase
+from lab.experiment.schema import POD_TEMPLATE, Load, ManifestCase, TemplateCase
 from lab.manifest.workloads import get_limits, list_containers
 
 HELPERS: dict[str, JSON] = {
@@ -62,12 +62,16 @@ class Case(TemplateCase, frozen=True):
     """The namespace in which the API server judges the original, if the pod runs in another."""
     keeps_network: bool = False
     """Whether a pod with the lab's image keeps its own network, instead of using the node's."""
+    is_entered: bool = False
+    """Whether an ``exec`` step runs a command in the pod, which then keeps its API token and its service links."""
     helm_hook: str = ""
     """The hook of a Helm installation that the pod is, such as ``pre-install``."""
     is_optional: bool = False
     """Whether the pods are measured even if the API server rejects these ``objects``."""
     owner: JSON | None = None
-    """The workload around the pod, such as a Deployment. Only `lab try` sets it."""
+    """The workload around the pod, such as a Deployment, if the API server can judge it."""
+    controller: JSON | None = None
+    """The entry of ``ownerReferences`` that the pod has in a cluster, such as its ReplicaSet. `lab try` sets none."""
     rejections: dict[str, OwnerRejection] = field(default_factory=dict)
     """By the versions that reject the ``owner``. On a remote node, an earlier stage fills this in."""
     replicas: int = 0
@@ -127,18 +131,19 @@ def decode_case(name: str, table: JSON, manifest: Case | None = None) -> Case:
         raise UsageError(f"{key}.{min(misplaced)}: this pod has a manifest; set the value there")
     schema = ManifestCase if manifest.spec else TemplateCase
     fields = asdict(decode(table, schema, key))
-    namespace = table.get("namespace", NAMESPACE)
     case = replace(
         Case(**fields),
         name=table.get("name", name),
         written_keys=tuple(table),
-        written_namespace=manifest.written_namespace if namespace == NAMESPACE else namespace,
+        written_namespace=table.get("namespace", manifest.written_namespace),
         security_namespace=manifest.security_namespace,
         spec=manifest.spec,
         metadata=manifest.metadata,
         origin=manifest.origin,
         location=manifest.location,
         new_volumes=manifest.new_volumes,
+        owner=manifest.owner,
+        controller=manifest.controller,
     )
     loads = case.load or {}
     first = case.containers[0]

@@ -28,6 +28,7 @@ from lab.runner import claim_check
 from lab.runner.lab import Lab
 from lab.runner.plan import Plan
 from lab.stages import by_name, list_default_names, written
+from lab.stages.common.admissions.undecided import require_namespace
 from lab.stages.common.collecting import inside
 from lab.stages.common.contract import Setup, Stage
 from lab.stages.cpu import loads
@@ -137,6 +138,7 @@ def _list_checks(plan: Plan, lab: Lab) -> list[Callable[[], object]]:
     # Steps are validated even if they do not run, because they determine which objects the other stages apply.
     steps = [by_name["steps"]] if experiment.steps else []
     distinct_stages = dict.fromkeys([*steps, *plan.stages])
+    checks.append(partial(require_namespace, plan.stages, experiment))
     for stage in distinct_stages:
         expressions = _list_expressions(stage.name, lab)
         setup = Setup(experiment=experiment, cells=plan.cells, expressions=expressions, node=node)

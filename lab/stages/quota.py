@@ -23,7 +23,7 @@ from lab.experiment.model import Experiment
 from lab.experiment.namespaces import set_namespace
 from lab.experiment.render import render_placed_objects
 from lab.experiment.substitution import decisions
-from lab.kubernetes.client.kubectl import parse_object
+from lab.kubernetes.client.kubectl import EXEMPT, parse_object
 from lab.kubernetes.client.responses import is_rejection, list_error_statuses, list_reasons
 from lab.manifest.documents import load_documents
 from lab.nodes.host import Deadline
@@ -70,12 +70,12 @@ def collect(ctx: StageContext) -> None:
     placed = ctx.experiment.placement.pods
     by_namespace = group_pairs((placed.get(name, QUOTA_NAMESPACE), name) for name in names) or {QUOTA_NAMESPACE: []}
     own_namespaces = [namespace for namespace in by_namespace if namespace != QUOTA_NAMESPACE]
-    kubectl.apply(ctx.experiment.render("quota-namespace"))
+    kubectl.apply(ctx.experiment.render("quota-namespace"), field_manager=EXEMPT)
     has_default = ctx.experiment.get_settings("quota").default_quota
     with _borrow_namespaces(ctx, own_namespaces):
         if has_default:
             for namespace in by_namespace:
-                kubectl.apply(_render_quota(ctx.experiment, namespace))
+                kubectl.apply(_render_quota(ctx.experiment, namespace), field_manager=EXEMPT)
         ctx.apply_objects(STAGE, **POD_OVERRIDES)
         selected = [DEFAULT_QUOTA] if has_default and has_only_default_quota(ctx.experiment) else []
         if not selected:

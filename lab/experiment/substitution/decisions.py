@@ -192,13 +192,16 @@ PROGRAM = (
         applies=lambda pod: pod.has_real_image and pod.has_load,
     ),
 )
-DEFAULT_DECISIONS = (
+GRACE_PERIOD = (
     Decision(
         values=SHUTDOWN_VALUES,
         action="gives {pods} a grace period of 0",
         remedy="set terminationGracePeriodSeconds in the manifest",
         applies=_has_lost_grace_period,
     ),
+)
+DEFAULT_DECISIONS = (
+    *GRACE_PERIOD,
     Decision(
         values=COMMAND_VALUES,
         action="gives {pods} the node's hostname",

@@ -21,6 +21,8 @@ from lab.nodes.host import Command, Completed, Deadline, Host, wait_until
 if TYPE_CHECKING:
     from lab.kubernetes.client.api import Api
 
+EXEMPT = "lab-exempt"
+"""The field manager for a request that none of the user's policies may change or refuse."""
 CLEAN_ENVIRONMENT = ("env", "-i", "KUBERC=off", "/bin/sh", "-c", 'exec "$@"', "sh")
 """Hides the user's kuberc, kubectl variables and proxies. env alone misreads a path that contains ``=``."""
 _NOT_IN_YAML = re.compile("[\x7f-\x9f\ufeff\ufffe\uffff]")
@@ -93,7 +95,7 @@ class Kubectl:
 
         ``observe`` receives every current status of the node.
         """
-        self.apply(f"apiVersion: v1\nkind: Namespace\nmetadata: {{name: {NAMESPACE}}}\n")
+        self.apply(f"apiVersion: v1\nkind: Namespace\nmetadata: {{name: {NAMESPACE}}}\n", field_manager=EXEMPT)
 
         def probe() -> tuple[bool, str]:
             items = self.get("nodes,serviceaccounts", "-A")["items"]

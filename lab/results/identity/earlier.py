@@ -12,7 +12,7 @@ from typing import Any
 
 from msgspec import structs
 
-from lab.core.model import JSON, Stamp, sha256_text
+from lab.core.model import JSON, Stamp, sha256_json, sha256_text
 from lab.experiment.cases import HELPERS
 from lab.experiment.legacy import restore_pods
 from lab.experiment.model import Experiment
@@ -24,12 +24,14 @@ from lab.results.identity import moved_objects, recorded, retyped_values
 from lab.results.identity.revisions import (
     FIRST_WITH_KUBECTL_VALUES,
     FIRST_WITH_WRITTEN_LOADS,
+    FIRST_WITHOUT_GUESSES,
     SOURCES,
     find_revision,
     may_have_same_sources,
 )
 from lab.results.store import Attempt
 from lab.stages import by_name
+from lab.stages.common.admissions import judged_fields, placement
 from lab.stages.cpu import loads
 
 LAST_BARE_REVISION = 2
@@ -63,7 +65,9 @@ def update_digests(
     stage = by_name[attempt.stage]
     stored = {**stored, **_update_replaced_loads(stored, manifests, attempt, experiment)}
     if experiment.source_digest and attempt.extra.get(SOURCES) == experiment.source_digest:
-        return {**stored, **manifests, **_select_templated(stored, experiment)}
+        stored = {**stored, **manifests, **_select_templated(stored, experiment)}
+        if not any(case.is_entered for case in experiment.cases.values()):
+            return stored
     built_in = {}
     if attempt.claim_digests is None:
         with_old_values = retyped_values.restore_rendering(attempt, experiment)
@@ -89,6 +93,8 @@ def _restore_rendering(experiment: Experiment, attempt: Attempt) -> Experiment:
     If nothing differs, the same object is returned, because rendering again is slow.
     """
     revision = find_revision(attempt)
+    if revision < FIRST_WITHOUT_GUESSES:
+        experiment = _share_network(experiment)
     if revision >= FIRST_WITH_SAME_RENDERING:
         return experiment
     experiment = retyped_values.restore_rendering(attempt, experiment)
@@ -100,6 +106,13 @@ def _restore_rendering(experiment: Experiment, attempt: Attempt) -> Experiment:
     elif "DaemonSet" in experiment.kinds.values():
         experiment = replace(experiment, cases=restore_pods(experiment.folder, experiment.cases, _omit_tolerations))
     return replace(experiment, renders_retired_rows=True) if revision <= LAST_RETIRED_REVISION else experiment
+
+
+def _share_network(experiment: Experiment) -> Experiment:
+    """Return the experiment in which an ``exec`` step makes no difference to the pod that it enters."""
+    entered = {name: case for name, case in experiment.cases.items() if case.is_entered}
+    shared = {name: structs.replace(case, is_entered=False, keeps_network=False) for name, case in entered.items()}
+    return replace(experiment, cases={**experiment.cases, **shared}) if shared else experiment
 
 
 def _omit_tolerations(workload: Workload) -> JSON:
@@ -121,9 +134,21 @@ def complete_stamp(attempt: Attempt, current: Mapping[str, Any], experiment: Exp
     completed = moved_objects.update_inputs(attempt, current, experiment)
     if find_revision(attempt) < FIRST_WITH_KUBECTL_VALUES:
         completed |= retyped_values.update_inputs(attempt, experiment)
+    if find_revision(attempt) < FIRST_WITHOUT_GUESSES:
+        completed |= _complete_namespaces(attempt, current, experiment)
     if _predates_written_loads(attempt) and loads.WRITTEN_NEIGHBOUR in current:
         completed[loads.WRITTEN_NEIGHBOUR] = current[loads.WRITTEN_NEIGHBOUR]
     return Stamp(inputs={**attempt.stamp.inputs, **completed}) if completed else attempt.stamp
+
+
+def _complete_namespaces(attempt: Attempt, current: Mapping[str, Any], experiment: Experiment) -> JSON:
+    """Return the entries of today's stamp that releases up to 0.19 lacked, or wrote in another form."""
+    keys = [placement.DEFAULT_KEY, judged_fields.STAMP_KEY]
+    if stored := attempt.stamp.inputs.get(placement.STAMP_KEY):
+        written = placement.list_written_namespaces(by_name[attempt.stage], experiment)
+        # True meant that all pods ran in lab.
+        keys += [placement.STAMP_KEY] if stored == sha256_json([written, True]) else []
+    return {key: current[key] for key in keys if key in current}
 
 
 def _update_replaced_loads(

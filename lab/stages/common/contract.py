@@ -16,7 +16,7 @@ from lab.core.model import Cell, Raw, Stamp, sha256_text
 from lab.core.node_scripts import hash_scripts
 from lab.experiment.model import Experiment
 from lab.experiment.schema import NodeSettings
-from lab.stages.common.admissions import placement
+from lab.stages.common.admissions import judged_fields, placement
 from lab.stages.common.other_work.contention import MAX_OTHER_WORK
 from lab.stages.common.pod_use import StagePods
 from lab.stages.common.values.declarations import Record, Value
@@ -224,6 +224,7 @@ class Stage(StagePods, Generic[ObservationT]):
         manifests = self.manifests(experiment)
         inputs: dict[str, Any] = {f"manifest/{name}": sha256_text(text) for name, text in manifests.items()}
         inputs |= placement.hash_namespaces(self, experiment)
+        inputs |= judged_fields.hash_judged_fields(self, experiment)
         inputs |= self.list_settings(experiment)
         inputs |= {f"kubelet/{name}": value for name, value in experiment.kubelet.items()}
         inputs |= {f"hugepages/{size}": count for size, count in experiment.node.hugepages.items()}

@@ -8,11 +8,8 @@ from msgspec import structs
 
 from lab.core.model import JSON
 from lab.experiment.model import Experiment
-from lab.kubernetes.contract import KUBELET_PORT
+from lab.experiment.substitution.table import NODE_PORTS
 from lab.manifest.workloads import list_containers, list_mappings
-
-NODE_PORTS = ("22/TCP", "10248/TCP", f"{KUBELET_PORT}/TCP")
-"""Those of sshd and the kubelet. A host port would redirect the lab's own connections to the pod."""
 
 
 def keep_networks(experiment: Experiment, *, is_kept: bool) -> Experiment:
@@ -21,7 +18,7 @@ def keep_networks(experiment: Experiment, *, is_kept: bool) -> Experiment:
     In a cluster that ``is_kept``, all host ports stay free for the pods that the user applies.
     """
     cases = dict(experiment.cases)
-    taken = set(NODE_PORTS)
+    taken = {f"{port}/TCP" for port in NODE_PORTS}
     for name in experiment.pods:
         ports = _list_host_ports(cases[name].spec or {})
         is_blocking = is_kept and ports

@@ -16,11 +16,11 @@ from typing import Any
 from lab.core.model import CommandError, NodeError, NodeFault, WaitTimeout
 from lab.experiment.model import Experiment
 from lab.experiment.schema import Step
+from lab.kubernetes.client.kubectl import EXEMPT
 from lab.preparation.masks.masked_output import build_masker, mask_output
 from lab.preparation.masks.masking import Masker
 from lab.preparation.masks.secrets import strip_step
 from lab.preparation.real_images import strip_secrets
-from lab.stages.common.admissions.exemptions import EXEMPT
 from lab.stages.common.collecting import inside
 from lab.stages.common.collecting.context import StageContext
 from lab.stages.common.contract import Options, Stage

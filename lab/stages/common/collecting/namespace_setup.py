@@ -5,12 +5,11 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable
 
 from lab.core.model import JSON
-from lab.kubernetes.client.kubectl import Kubectl
+from lab.kubernetes.client.kubectl import EXEMPT, Kubectl
 from lab.manifest.documents import dump_documents, load_documents
 from lab.manifest.workloads import get_mapping
 from lab.nodes.host import Deadline, wait_until
 from lab.stages.common.admissions import namespace_labels
-from lab.stages.common.admissions.exemptions import EXEMPT
 from lab.stages.common.admissions.requests import list_quotas
 
 WAIT_S = 60.0
