@@ -20,7 +20,10 @@ if TYPE_CHECKING:
 PROJECT_FOLDER = "/opt/lab"
 SANDBOX_IMAGE = "lab.local/pause:1"
 """node-scripts/oci_image.py makes it."""
-EVICTION_THRESHOLD = "2Gi"
+DEFAULT_THRESHOLD = "100Mi"
+"""The kubelet's default hard eviction threshold for ``memory.available``. k3s would have none."""
+ARTICLE_THRESHOLD = "2Gi"
+"""The threshold for experiments that cause evictions: the kubelet acts long before the kernel runs out of memory."""
 PRESSURE_TRANSITION_S = 30
 KUBELET_PORT = 10250
 KUBELET_URL = f"https://127.0.0.1:{KUBELET_PORT}"
@@ -33,7 +36,7 @@ KUBELET: Mapping[str, Any] = {
     "kind": "KubeletConfiguration",
     "cgroupDriver": "systemd",
     # Setting one eviction signal disables the defaults of the others. Disk pressure is not measured.
-    "evictionHard": {"memory.available": EVICTION_THRESHOLD},
+    "evictionHard": {"memory.available": DEFAULT_THRESHOLD},
     "evictionPressureTransitionPeriod": f"{PRESSURE_TRANSITION_S}s",
     "nodeStatusUpdateFrequency": "5s",
 }

@@ -35,6 +35,8 @@ class Candidate(Generic[Stored]):
 
     attempt: Stored
     experiment: Experiment
+    claimed: Sequence[str] = ()
+    """The stages that CLAIM.md has claims for."""
 
     @cached_property
     def key(self) -> tuple[Facts, str, Cell]:
@@ -57,7 +59,7 @@ class Candidate(Generic[Stored]):
     @cached_property
     def difference(self) -> IdentityDifference:
         """What has changed since the measurement was made: the user's files, or the way in which the lab measures."""
-        return compare_with_today(self.attempt, self.identity, self.experiment)
+        return compare_with_today(self.attempt, self.identity, self.experiment, self.claimed)
 
     @property
     def changes(self) -> tuple[str, ...]:

@@ -235,7 +235,7 @@ def build_grid(
     """
     ranked = sorted(attempts, key=rank)
     known = [attempt for attempt in ranked if attempt.stage in by_name]
-    valid = [Candidate(attempt, experiment) for attempt in known if attempt.is_counted and not attempt.quick]
+    valid = [Candidate(attempt, experiment, claimed) for attempt in known if attempt.is_counted and not attempt.quick]
     candidates = group_pairs((candidate.key, candidate) for candidate in valid)
     stages = _list_stages(experiment, claimed)
     winners: list[Candidate[Stored]] = []

@@ -85,7 +85,7 @@ class StageTable:
 
     @property
     def setup(self) -> node_setup.NodeSetup:
-        """Which build of the lab's kernel these results were measured with, and whether kube-proxy and CoreDNS ran."""
+        """The build of the lab's kernel, the eviction threshold, and whether kube-proxy and CoreDNS ran."""
         return self.identities[self.attempts[0].cell.name].setup
 
     @property
@@ -103,8 +103,7 @@ class StageTable:
     def key(self) -> tuple[str, Facts]:
         """What all measurements in this table have in common, as the pair (hash of their inputs, node setup).
 
-        The node setup is the kernel build, and whether kube-proxy and CoreDNS ran. Reports may merge two tables of the
-        same stage and node type if their keys are equal.
+        Reports may merge two tables of the same stage and node type if their keys are equal.
         """
         return _get_table_key(self.identities[self.attempts[0].cell.name])
 
@@ -222,12 +221,15 @@ def get_question(entry: Standing | Attempt) -> tuple[object, ...]:
     return Version.parse(entry.cell.version).plain, entry.cell.changes, entry.stage
 
 
-def group_attempts(attempts: Sequence[Reading], experiment: Experiment) -> tuple[Group, ...]:
+def group_attempts(
+    attempts: Sequence[Reading], experiment: Experiment, claimed: Sequence[str] = ()
+) -> tuple[Group, ...]:
     """Arrange the measurements of one run in a table for each stage, and group the tables by node type.
 
     Unlike the summary, this function keeps measurements that do not count, such as those made with ``--quick``.
+    ``claimed`` names the stages that CLAIM.md has claims for.
     """
-    candidates = [Candidate(attempt, experiment) for attempt in sorted(attempts, key=rank)]
+    candidates = [Candidate(attempt, experiment, claimed) for attempt in sorted(attempts, key=rank)]
     return form_groups([assess(entry.attempt, entry.identity, entry.difference) for entry in candidates])
 
 

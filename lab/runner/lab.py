@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
+from typing import Any
 
 from lab.claims import history
 from lab.core.model import Cell, Stamp
@@ -16,7 +17,7 @@ from lab.nodes.local import kernel
 from lab.report.ending.result_line import describe_result
 from lab.results.cached import CachedStore
 from lab.results.grid import ResultGrid, build_grid
-from lab.results.identity import node_setup
+from lab.results.identity import eviction_threshold, node_setup
 from lab.results.identity.compare import Identity, identify_plan
 from lab.results.reading import Reading, read
 from lab.results.store import Attempt, Store
@@ -25,6 +26,7 @@ from lab.runner.plan import Plan
 from lab.runner.preparation import Images, Preparation
 from lab.stages.common.contract import Options, Stage
 from lab.stages.common.other_work.quiet import WaitBudget
+from lab.stages.eviction.threshold import build_kubelet_settings
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -46,6 +48,13 @@ class Lab:
     spare_cpus: Cpus = frozenset()
     """The CPUs of this machine that no node is pinned to. Empty unless each node has been given its own CPUs."""
     wait_budget: WaitBudget = field(default_factory=WaitBudget)
+    requested_stages: Sequence[str] = ()
+    """The stages that ``--stages`` names. All nodes of a run suit them, even if a node measures only some."""
+
+    @property
+    def kubelet_settings(self) -> dict[str, Any]:
+        """The kubelet configuration of a new node: the experiment's ``[kubelet]``, and an eviction threshold."""
+        return build_kubelet_settings(self.experiment, [*self.claims.stages, *self.requested_stages])
 
     def read(self, attempt: Attempt) -> Reading:
         """Parse an attempt (one stored measurement of a stage), and judge the claims in CLAIM.md against it."""
@@ -89,16 +98,16 @@ class Lab:
         return replace(identity, setup=self._describe_setup())
 
     def _describe_setup(self) -> dict[str, str]:
-        """Return the kernel build that a new node would have, and whether the node would run kube-proxy and CoreDNS.
+        """Return a new node's kernel build and eviction threshold, and whether it would run kube-proxy and CoreDNS.
 
-        An example is ``{"kernel": "7.2.12-node-lab-0a1b2c3d", "services": "running"}``, where ``services`` stands for
-        kube-proxy and CoreDNS. The method does not check that their binaries can be obtained.
+        The method does not check that their binaries can be obtained.
         """
         missing = self.provider.list_missing_features()
         return node_setup.describe(
             kernel_release=self.provider.describe_own_kernel(),
             kernel_lacks=missing,
             has_services=self.experiment.uses_services and kernel.KUBE_PROXY_MODULES not in missing,
+            threshold=eviction_threshold.describe(self.kubelet_settings),
         )
 
     def fetch_images(self, plan: Plan) -> Images:

@@ -213,7 +213,7 @@ def _install_kubernetes(node: Node, run: CellRun) -> None:
     run.cluster = run.lab.kubernetes.install(
         node,
         run.cell,
-        experiment.kubelet,
+        run.lab.kubelet_settings,
         user_access=run.plan.keep != "never" or experiment.runs_in_containers,
         isolated=experiment.node.real_images,
     )

@@ -19,6 +19,7 @@ from lab.results.store import Attempt
 from lab.runner import cores
 from lab.runner.lab import Lab
 from lab.runner.plan import Plan
+from lab.stages.eviction.threshold import EVICTION_STAGES, build_kubelet_settings
 
 LOWEST_LIMIT = 3
 """The assumed droplet limit of a DigitalOcean account, if the token lacks permission to read the real limit."""
@@ -36,6 +37,23 @@ def assess_plan(plan: Plan, lab: Lab, *, with_reference: bool = False) -> list[S
         planned = partial(lab.identify_plan, stage, cell, plan.options)
         standings.append(grid.look_up(cell, stage.name, planned, with_reference=with_reference))
     return standings
+
+
+def keep_worker_threshold(standings: Sequence[Standing], lab: Lab) -> list[Standing]:
+    """Return the standings with those eviction stages to repeat without which a worker would get another threshold.
+
+    A Dask worker or a CI job is told only the stages that it measures. If nothing but ``--stages`` names an eviction
+    stage, a worker that skips that stage would measure the others with the default threshold.
+    """
+    if build_kubelet_settings(lab.experiment, lab.claims.stages) == lab.kubelet_settings:
+        return list(standings)
+    pending = [standing for standing in standings if standing.needs_run]
+    with_eviction = {standing.cell for standing in pending if standing.stage in EVICTION_STAGES}
+    cells = {standing.cell for standing in pending} - with_eviction
+    return [
+        replace(standing, needs_run=True) if standing.cell in cells and standing.stage in EVICTION_STAGES else standing
+        for standing in standings
+    ]
 
 
 def list_reusable(standings: Sequence[Standing]) -> list[Reading]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 import subprocess
 import time
@@ -177,6 +178,11 @@ class FakeBackend:
         return []
 
     def install(self, node, cell, kubelet, *, user_access, isolated):
+        texts = {
+            name: text.replace("v1.37.1", cell.version) for name, text in self.texts.items() if name not in BY_STAGE
+        }
+        configz = json.loads(texts["configz.json"])
+        configz["kubeletconfig"]["evictionHard"] = kubelet["evictionHard"]
         return Cluster(
             node=node,
             cell=cell,
@@ -185,9 +191,7 @@ class FakeBackend:
             credentials_folder="",
             environment=Environment(must_agree={name: value for name, value in self.describe_node().items() if value}),
             swap=None,
-            texts={
-                name: text.replace("v1.37.1", cell.version) for name, text in self.texts.items() if name not in BY_STAGE
-            },
+            texts=texts | {"configz.json": json.dumps(configz) + "\n"},
             check_node=lambda experiment, is_fresh=False: None,
             check_processes=lambda force=False: None,
         )

@@ -58,7 +58,7 @@ def _execute(flags: Flags) -> int:
     from lab.runner.failures import CellFailure
     from lab.runner.prebuild import NodeBuildError
     from lab.runner.run import run_plan
-    from lab.runner.schedule import assess_plan, drop_measured, list_reusable
+    from lab.runner.schedule import assess_plan, drop_measured, keep_worker_threshold, list_reusable
     from lab.runner.validation import explain_uncommitted, require_releases, validate_settings
 
     console.set_quiet(flags.quiet)
@@ -66,6 +66,8 @@ def _execute(flags: Flags) -> int:
     requested, lab = make_plan(flags)
     validate_settings(requested, lab, is_remote=flags.is_remote)
     standings = assess_plan(requested, lab) if flags.missing else []
+    if flags.is_remote:
+        standings = keep_worker_threshold(standings, lab)
     reused = list_reusable(standings)
     missing = [standing for standing in standings if standing.needs_run]
     pending = drop_measured(requested, reused)

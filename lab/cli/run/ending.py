@@ -84,9 +84,8 @@ class RunEnding:
 
     def advise(self, advice: str) -> list[str]:
         """Return the lines with the user's command, as it continues the run. A complete run has none."""
-        standings = [
-            standing for group in group_attempts(self.readings, self.lab.experiment) for standing in group.standings
-        ]
+        groups = group_attempts(self.readings, self.lab.experiment, self.lab.claims.stages)
+        standings = [standing for group in groups for standing in group.standings]
         unfinished = list_unmeasured(list_reusable(standings), self.plan)
         if not unfinished:
             return [] if all(reading.is_complete for reading in self.readings) else [f"Next: {CORRECT}"]

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import random
 from collections.abc import Sequence
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from lab.cli.options.providers import NodeFlags
@@ -58,6 +59,7 @@ def make_plan(flags: Flags, *, warns: bool = True) -> tuple[Plan, Lab]:
     size = experiment.node
     options = flags.nodes.options(provider, vcpus=size.cpus, memory_mib=size.memory_mib, swap_mib=size.swap_mib)
     lab = make_lab(experiment, provider.name, options, flags.results, flags.artifacts)
+    lab = replace(lab, requested_stages=stages)
     check_gate_spelling(cells, lab.claims.claims)
     return _build_plan(cells, stages, flags, preset, lab), lab
 

@@ -136,7 +136,7 @@ class RunReport:
         experiment = self.lab.experiment
         stages = {stage.name for stage in self.plan.stages}
         claims = [claim for claim in self.lab.claims.claims if claim.stage in stages]
-        analyses = build_analyses(group_attempts(readings, experiment), claims, experiment)
+        analyses = build_analyses(group_attempts(readings, experiment, self.lab.claims.stages), claims, experiment)
         return [replace(analysis, is_partial=True) for analysis in analyses]
 
     def _find_news(self, readings: Sequence[Reading], grid: ResultGrid[Reading]) -> News:

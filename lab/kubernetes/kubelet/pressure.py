@@ -2,8 +2,9 @@
 
 For example, a package update on a 4 GB droplet fills the page cache, whose active part the kubelet counts as used.
 
-* :func:`prevent` drops the cache of a remote node whenever it grows while free memory is within SPARE_MIB of the
-  eviction threshold. It covers the start of k3s, the stages class, kernel and cpu, and eviction until the hog starts.
+* :func:`prevent` drops the cache of a remote node whenever it grows while free memory is within SPARE_MIB of 2Gi, the
+  highest eviction threshold that the lab chooses. It covers the start of k3s, the stages class, kernel and cpu, and
+  eviction until the hog starts.
 * :class:`Relief` drops the cache while the lab waits for a node that is under pressure, and gives up after SHORTAGE_S.
 * If pressure keeps a pod from starting, the stage waits for the node and creates the pod once more. If that fails too,
   or the pod is evicted before it is measured, the stage ends with that cause.
@@ -21,7 +22,7 @@ from lab.core.formatting import MIB
 from lab.core.model import CommandError, NodeError, ParseError
 from lab.kubernetes.client.kubectl import parse_object
 from lab.kubernetes.client.status import Status
-from lab.kubernetes.contract import EVICTION_THRESHOLD, PROJECT_FOLDER
+from lab.kubernetes.contract import ARTICLE_THRESHOLD, PROJECT_FOLDER
 from lab.kubernetes.kubelet.readback import query_kubelet
 from lab.nodes import find_provider, page_cache
 from lab.nodes.contract import Node
@@ -106,7 +107,7 @@ def prevent(node: Node) -> AbstractContextManager[None]:
     # A local node runs no other programs.
     if find_provider(node.provider).is_local:
         return nullcontext()
-    floor_mib = parse_memory_bytes(EVICTION_THRESHOLD) // MIB + SPARE_MIB
+    floor_mib = parse_memory_bytes(ARTICLE_THRESHOLD) // MIB + SPARE_MIB
     return page_cache.keep_dropping(node.host, floor_mib, PROJECT_FOLDER)
 
 

@@ -4,7 +4,7 @@ All code that reads results uses :func:`compare` for this. Attempts can differ i
 
 * ``inputs``: what the user controls, such as a manifest
 * ``environment``: the type of node, such as its number of CPUs
-* ``setup``: the lab's kernel build, and whether kube-proxy and CoreDNS ran (see :mod:`.node_setup`)
+* ``setup``: the lab's kernel build, the eviction threshold, and whether Services ran (see :mod:`.node_setup`)
 * ``release``: how the lab itself works, such as its node scripts or how it renders a pod
 
 For example, this attempt of the ``class`` stage ran on a local node with two CPUs:
@@ -56,7 +56,7 @@ from typing import Any
 
 from lab.core import node_scripts
 from lab.core.model import Stamp
-from lab.results.identity import node_setup
+from lab.results.identity import eviction_threshold, node_setup
 from lab.results.identity.node_setup import NodeSetup
 from lab.results.identity.revisions import RevisionChange
 
@@ -81,6 +81,7 @@ class Identity:
     * ``missed_changes``: what the lab has since changed in how it makes such a measurement
     * ``is_legacy``: the measurement has storage format 1 or 2, from releases that rendered pods differently
     * ``is_edited``: the manifests have changed since the measurement
+    * ``has_written_threshold``: cases.toml set ``evictionHard``; the threshold for memory is always in ``setup``
 
     A new release of the lab may render an unedited manifest differently. ``inputs`` then has the new hash and ``stamp``
     the old one, which shows that the lab has changed and the user has not edited the file.
@@ -94,6 +95,7 @@ class Identity:
     missed_changes: tuple[RevisionChange, ...] = ()
     is_legacy: bool = False
     is_edited: bool = False
+    has_written_threshold: bool = False
     experiment_error: str = ""
     """The error that prevents comparing the measurement with the experiment's files; empty if there is no error.
 
@@ -107,7 +109,7 @@ class IdentityDifference:
 
     * ``inputs``: what the user controls, such as ``manifest/web``
     * ``environment``: facts about the node, such as ``vcpus``
-    * ``setup``: the kernel build, or whether kube-proxy and CoreDNS ran
+    * ``setup``: the kernel build, the eviction threshold, or whether kube-proxy and CoreDNS ran
     * ``release``: what another release of the lab did differently, such as ``script/pod_cgroups.py``
     """
 
@@ -135,10 +137,14 @@ def compare(attempt: Identity, other: Identity) -> IdentityDifference:
     for name, value in attempt.settings.items():
         if name in other.settings and other.settings[name] != value:
             inputs.append(name)
+    setup = node_setup.list_differing(attempt.setup, other.setup)
+    # Two thresholds that the lab chose are no edit.
+    if node_setup.THRESHOLD in setup and (attempt.has_written_threshold or other.has_written_threshold):
+        inputs.append(eviction_threshold.INPUT)
     return IdentityDifference(
-        inputs=tuple(inputs),
+        inputs=tuple(dict.fromkeys(inputs)),
         environment=tuple(facts),
-        setup=node_setup.list_differing(attempt.setup, other.setup),
+        setup=setup,
         release=tuple(release),
     )
 
@@ -156,6 +162,7 @@ def identify_plan(
     """
     settings = {name: value for name, value in stamp.inputs.items() if name.startswith(SETTING_PREFIXES)}
     others = {name: value for name, value in stamp.inputs.items() if name not in settings}
+    others = eviction_threshold.remove_from(others)
     edited = {f"{node_scripts.PREFIX}{name}" for name in edited_scripts}
     inputs = {name: value for name, value in others.items() if name in edited or _is_user_input(name)}
     return Identity(
@@ -163,6 +170,7 @@ def identify_plan(
         environment=environment,
         stamp=Stamp(inputs=others),
         settings=settings,
+        has_written_threshold=eviction_threshold.INPUT in stamp.inputs,
     )
 
 

@@ -1,6 +1,6 @@
-"""The node setup: which build of the lab's kernel a node ran, and whether the node had kube-proxy and CoreDNS.
+"""The node setup: the build of the lab's kernel, the eviction threshold, and whether kube-proxy and CoreDNS ran.
 
-The user chooses neither, but both can affect a measurement. Kubernetes versions that were measured with different
+The lab chooses these, and each can affect a measurement. Kubernetes versions that were measured with different
 setups therefore get separate tables. If a version is measured again with the same files and flags, the newer result
 replaces the older one, whatever its setup.
 """
@@ -11,7 +11,7 @@ from collections.abc import Mapping, Sequence
 
 from lab.kubernetes.node_facts import KERNEL_LACKS
 from lab.kubernetes.upstream.pod_network import DNS_ADDRESS
-from lab.results.identity import recorded
+from lab.results.identity import eviction_threshold, recorded
 from lab.results.store import Attempt
 
 NodeSetup = Mapping[str, str]
@@ -19,17 +19,18 @@ NodeSetup = Mapping[str, str]
 KERNEL = "kernel"
 SERVICES = "services"
 """The dictionary key under which a measurement records whether its node ran kube-proxy and CoreDNS."""
-SUBJECTS = {KERNEL: "the kernel was", SERVICES: "Services were"}
-ABSENT = {KERNEL: "not the lab's own", SERVICES: "not running"}
+THRESHOLD = "eviction_threshold"
+SUBJECTS = {KERNEL: "the kernel was", SERVICES: "Services were", THRESHOLD: "the eviction threshold was"}
+ABSENT = {KERNEL: "not the lab's own", SERVICES: "not running", THRESHOLD: "not recorded"}
 
 
-def describe(*, kernel_release: str, kernel_lacks: Sequence[str], has_services: bool) -> dict[str, str]:
-    """Return a node's setup, such as ``{"kernel": "7.2.12-node-lab-0a1b2c3d", "services": "running"}``.
+def describe(*, kernel_release: str, kernel_lacks: Sequence[str], has_services: bool, threshold: str) -> dict[str, str]:
+    """Return a node's setup, such as ``{"eviction_threshold": "100Mi", "kernel": "7.2.12-node-lab-0a1b2c3d"}``.
 
     Pass an empty ``kernel_release`` unless the node runs the lab's own kernel. Any features in ``kernel_lacks`` are
     added to the text, as in "7.2.12 without FEATURE", because old builds cannot be told apart by their release string.
     """
-    setup = {}
+    setup = {THRESHOLD: threshold}
     if kernel_release and kernel_lacks:
         setup[KERNEL] = f"{kernel_release} without {', '.join(kernel_lacks)}"
     elif kernel_release:
@@ -40,10 +41,7 @@ def describe(*, kernel_release: str, kernel_lacks: Sequence[str], has_services: 
 
 
 def read(attempt: Attempt) -> dict[str, str]:
-    """Return which build of the lab's kernel a stored measurement used, and whether kube-proxy and CoreDNS ran.
-
-    An example is ``{"kernel": "7.2.12-node-lab-0a1b2c3d", "services": "running"}``.
-    """
+    """Return the setup of a stored measurement's node, such as ``{"eviction_threshold": "2Gi"}``."""
     environment = attempt.environment
     is_own_kernel = environment.must_agree.get("engine") == "user-mode"
     release = environment.shown.get("kernel", "unknown") if is_own_kernel else ""
@@ -51,6 +49,7 @@ def read(attempt: Attempt) -> dict[str, str]:
         kernel_release=release,
         kernel_lacks=_read_kernel_lacks(attempt),
         has_services=_had_services(attempt),
+        threshold=eviction_threshold.read(attempt),
     )
 
 
@@ -68,12 +67,12 @@ def _had_services(attempt: Attempt) -> bool:
 
 
 def list_differing(setup: NodeSetup, other: NodeSetup) -> tuple[str, ...]:
-    """Return the keys in which two node setups differ: ``kernel``, ``services``, both or neither."""
+    """Return the keys in which two node setups differ, such as ``kernel`` or ``services``."""
     return tuple(name for name in ABSENT if setup.get(name) != other.get(name))
 
 
 def get_text(setup: NodeSetup, name: str) -> str:
-    """Describe one part of a node's setup for a message: its ``kernel``, or its ``services`` (kube-proxy and CoreDNS).
+    """Describe one part of a node's setup for a message, such as its ``services`` (kube-proxy and CoreDNS).
 
     Examples are "not the lab's own" for the kernel, and "not running" for the services.
     """

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import replace
 from pathlib import Path
 
@@ -15,12 +16,13 @@ from lab.experiment.loading import make_empty_experiment
 from lab.experiment.model import Experiment
 from lab.experiment.schema import NodeSettings
 from lab.nodes.contract import NodeOptions
-from lab.results.identity import earlier, node_setup, recorded
+from lab.results.identity import earlier, eviction_threshold, node_setup, recorded
 from lab.results.identity.compare import RUN_INPUTS, Identity, IdentityDifference, compare, identify_plan
 from lab.results.identity.revisions import list_missed_changes, mark_changes
 from lab.results.store import Attempt
 from lab.stages import by_name
 from lab.stages.common.contract import Options
+from lab.stages.eviction.threshold import build_kubelet_settings
 
 EDITED_SCRIPTS = "edited_scripts"
 """The key in ``Attempt.extra`` that lists the node scripts which the user had edited; absent before lab 0.15."""
@@ -109,19 +111,30 @@ def list_changes(attempt: Attempt, experiment: Experiment) -> tuple[str, ...]:
     return compare_with_today(attempt, identify(attempt, experiment), experiment).inputs
 
 
-def compare_with_today(attempt: Attempt, identity: Identity, experiment: Experiment) -> IdentityDifference:
-    """Return what has changed since a stored measurement: the user's files, or the way in which the lab measures."""
+def compare_with_today(
+    attempt: Attempt, identity: Identity, experiment: Experiment, claimed: Sequence[str] = ()
+) -> IdentityDifference:
+    """Return what has changed since a stored measurement: the user's files, or the way in which the lab measures.
+
+    ``claimed`` names the stages that CLAIM.md has claims for, which can decide the eviction threshold.
+    """
     if identity.experiment_error:
         return IdentityDifference(inputs=(), environment=(), release=())
     stored = identity.inputs.inputs
     inputs = {name: value for name, value in stored.items() if name.startswith(RUN_INPUTS)}
-    inputs |= _hash_today(attempt, _restore_path(attempt, experiment))
+    experiment = _restore_path(attempt, experiment)
+    inputs |= _hash_today(attempt, experiment)
     # The node settings are the size of a local node, but only the minimum for any other.
     is_local = identity.environment.get("provider") == "local"
     size = _describe_node(experiment.node) if is_local else {}
-    difference = compare(identity, identify_plan(Stamp(inputs=inputs), size, experiment.edited_scripts))
+    planned = identify_plan(Stamp(inputs=inputs), size, experiment.edited_scripts)
+    # The files decide the threshold. The rest of the setup depends on the machine that would measure.
+    threshold = eviction_threshold.describe(build_kubelet_settings(experiment, [*claimed, attempt.stage]))
+    difference = compare(identity, replace(planned, setup={**identity.setup, node_setup.THRESHOLD: threshold}))
     node_settings = [f"node/{name}" for name in difference.environment]
-    return IdentityDifference(inputs=(*difference.inputs, *node_settings), environment=(), release=difference.release)
+    # As after any other change of the lab, reports do not ask for a new measurement.
+    release = (*difference.release, *difference.setup)
+    return IdentityDifference(inputs=(*difference.inputs, *node_settings), environment=(), release=release)
 
 
 def _describe_node(node: NodeSettings) -> dict[str, str | None]:

@@ -18,7 +18,7 @@ from lab.core.model import JSON, NodeError, NodeFault, Raw, UsageError
 from lab.experiment.model import Experiment
 from lab.experiment.schema import NAMESPACE, to_tuple
 from lab.experiment.substitution import decisions
-from lab.kubernetes.contract import EVICTION_THRESHOLD, KUBELET, KUBELET_VERBOSITY, PRESSURE_TRANSITION_S
+from lab.kubernetes.contract import ARTICLE_THRESHOLD, KUBELET_VERBOSITY, PRESSURE_TRANSITION_S
 from lab.manifest.workloads import get_mapping
 from lab.nodes import page_cache
 from lab.observe.pods import find_critical_pods, parse_lab_pods
@@ -35,7 +35,14 @@ from lab.stages.eviction.observation import Evictions, explain_missing, parse
 from lab.stages.eviction.planned import CRITICAL_CLASSES, compute_usage_mib
 from lab.stages.eviction.repetition import LEAST_DISTANCE_MIB, shorten_names
 from lab.stages.eviction.report import notes, remarks, tables
-from lab.stages.eviction.threshold import SIGNAL, Threshold, compute_reserved_mib, select_threshold
+from lab.stages.eviction.threshold import (
+    EVICTION_STAGES,
+    SIGNAL,
+    Threshold,
+    build_kubelet_settings,
+    compute_reserved_mib,
+    select_threshold,
+)
 from lab.stages.eviction.values import RECORD
 
 FAST_STATISTICS = ("--housekeeping-interval=3s",)
@@ -97,7 +104,7 @@ def _check_limits(experiment: Experiment, name: str, spec: JSON) -> None:
 
 
 def _find_threshold(experiment: Experiment, capacity_mib: int) -> Threshold:
-    return select_threshold({**KUBELET, **experiment.kubelet}, capacity_mib)
+    return select_threshold(build_kubelet_settings(experiment, EVICTION_STAGES), capacity_mib)
 
 
 def describe_unmet(stage: str, experiment: Experiment) -> list[str]:
@@ -113,7 +120,8 @@ def describe_unmet(stage: str, experiment: Experiment) -> list[str]:
     if SIGNAL not in get_mapping(experiment.kubelet, "evictionSoft"):
         return lines
     capacity_mib = experiment.node.memory_mib
-    hard = select_threshold({**KUBELET, **experiment.kubelet, "evictionSoft": {}}, capacity_mib)
+    settings = build_kubelet_settings(experiment, EVICTION_STAGES)
+    hard = select_threshold(settings | {"evictionSoft": {}}, capacity_mib)
     if hard.mib > min(params(Options())["target_mib"], _find_threshold(experiment, capacity_mib).target_mib):
         lines.append(f"kubelet.evictionSoft does not decide the {stage} stage, which also crosses evictionHard")
     return lines
@@ -264,11 +272,11 @@ def _save_state_before(ctx: StageContext, number: int, room: Headroom | None) ->
 def params(options: Options) -> dict[str, Any]:
     """Return the stage's parameters, such as the number of repetitions and the memory to leave available.
 
-    The key ``threshold`` always has the lab's default eviction threshold, even if the user overrides it. An override is
+    The key ``threshold`` always has the article's eviction threshold, even if the user overrides it. An override is
     stored separately, with the kubelet settings.
     """
     return {
-        "threshold": EVICTION_THRESHOLD,
+        "threshold": ARTICLE_THRESHOLD,
         "pressure_transition_s": PRESSURE_TRANSITION_S,
         "kubelet_verbosity": KUBELET_VERBOSITY,
         "repetitions": 1 if options.quick else options.reps,

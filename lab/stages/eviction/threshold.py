@@ -1,19 +1,22 @@
-"""Find the kubelet's eviction threshold for ``memory.available``, and how far below it to push available memory."""
+"""Choose the kubelet's eviction threshold for ``memory.available``, and how far below it to push available memory."""
 
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 from typing import Any
 
 from lab.core.formatting import MIB
 from lab.core.model import ParseError, UsageError
+from lab.experiment.model import Experiment
+from lab.kubernetes.contract import ARTICLE_THRESHOLD, DEFAULT_THRESHOLD
 from lab.kubernetes.kubelet.pressure import parse_threshold_bytes
 from lab.manifest.workloads import get_mapping
 from lab.rules.quantities import parse_memory_bytes
 
 SIGNAL = "memory.available"
+EVICTION_STAGES = ("eviction", "eviction-priority")
 SHORTAGE_MIB = 200
 """How far below the eviction threshold the stage normally pushes MemAvailable."""
 LEAST_MIB = 180
@@ -65,6 +68,18 @@ class Threshold:
             f'  press = {{ available = "{self.mib * 4 // 5}Mi", once = true }}\n'
             '  until = "60 s"'
         )
+
+
+def build_kubelet_settings(experiment: Experiment, stages: Collection[str]) -> dict[str, Any]:
+    """Return the experiment's ``[kubelet]`` table, with the lab's ``evictionHard`` unless the table has its own.
+
+    The threshold is the kubelet's default of 100Mi. It is the article's 2Gi if the lab is to cause evictions: a step
+    has ``press``, or an eviction stage is named in ``[stages]`` or in ``stages``, which come from claims and flags.
+    """
+    has_eviction_stage = any(name in stages or name in experiment.stages for name in EVICTION_STAGES)
+    has_press = any(step.press for step in experiment.steps)
+    threshold = ARTICLE_THRESHOLD if has_eviction_stage or has_press else DEFAULT_THRESHOLD
+    return {"evictionHard": {SIGNAL: threshold}, **experiment.kubelet}
 
 
 def select_threshold(config: Mapping[str, Any], capacity_mib: int) -> Threshold:

@@ -13,6 +13,7 @@ from lab.kubernetes import distro
 from lab.kubernetes.contract import Cluster
 from lab.kubernetes.upstream.pki import CERTIFICATE_SUBJECTS, Pki
 from lab.nodes.contract import Node
+from lab.stages.eviction.threshold import EVICTION_STAGES, build_kubelet_settings
 from tests.conftest import ROOT
 from tests.stages.requests.host import RecordingHost
 
@@ -75,7 +76,9 @@ def install(host: RecordingHost, cell: Cell, experiment: Experiment, folder: Pat
     scripts = {name: SCRIPTS[name] for name in START_SCRIPTS[cell.distro]}
     installer = distro(cell.distro)(releases, scripts, lambda: "amd64")
     isolated = experiment.node.real_images
-    cluster = installer.install(node, cell, experiment.kubelet, user_access=user_access, isolated=isolated)
+    # One threshold serves all scenarios, because attempts with different ones never share a table.
+    kubelet = build_kubelet_settings(experiment, EVICTION_STAGES)
+    cluster = installer.install(node, cell, kubelet, user_access=user_access, isolated=isolated)
     if experiment.uses_services:
         cluster.extend(with_services=True, is_for_work=False)
         cluster = cluster.read_again()
