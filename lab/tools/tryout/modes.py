@@ -28,9 +28,6 @@ from lab.tools.tryout.output.pod_changes import PodChanges
 from lab.tools.tryout.rounds import EXTENSION_FILE
 from lab.workloads.watch.helm_hooks import is_installed, list_hooks
 
-DEFAULT_EVICTION = {"evictionHard": {"memory.available": "100Mi"}}
-"""The kubelet's own threshold. The lab's would take 2 GiB from the allocatable memory."""
-
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Shown:
@@ -81,10 +78,9 @@ class Mode(ABC):
         """Return the workloads to run, and name the others."""
         return workloads
 
-    def build_tables(self, chosen: sizing.Size) -> dict[str, JSON]:
-        """Return the tables that an experiment would have in ``cases.toml``, for the ``chosen`` size of the node."""
-        has_default_eviction = self.prefers_one_version or chosen.memory_mib
-        return {"kubelet": DEFAULT_EVICTION if has_default_eviction else {}, "node": {"real_images": self.runs_images}}
+    def build_tables(self) -> dict[str, JSON]:
+        """Return the tables that an experiment would have in ``cases.toml``."""
+        return {"node": {"real_images": self.runs_images}}
 
     def measure_needs(
         self, experiment: Experiment, workloads: Sequence[Workload], most_cpus: int | None
@@ -161,12 +157,11 @@ class Watch(Mode):
                 console.show(printable(text), "yellow")
         return installed
 
-    def build_tables(self, chosen: sizing.Size) -> dict[str, JSON]:
+    def build_tables(self) -> dict[str, JSON]:
         """See :class:`Mode`."""
-        tables = super().build_tables(chosen)
-        kubelet = {**tables["kubelet"], "volumeStatsAggPeriod": VOLUME_PERIOD}
+        kubelet = {"volumeStatsAggPeriod": VOLUME_PERIOD}
         watch = {"duration_s": self.duration_s} if self.duration_s else {}
-        return tables | {"kubelet": kubelet, "stages": {"watch": watch}}
+        return super().build_tables() | {"kubelet": kubelet, "stages": {"watch": watch}}
 
     def measure_needs(
         self, experiment: Experiment, workloads: Sequence[Workload], most_cpus: int | None

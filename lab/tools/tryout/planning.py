@@ -145,7 +145,7 @@ def _plan_group(
 ) -> VersionGroup:
     mode = trial.mode
     submitted = sorted([*workloads, *counted], key=lambda workload: workload.number) if counted else workloads
-    tables = dict(trial.mode.build_tables(trial.chosen_size))
+    tables = mode.build_tables()
     tables["node"] = {**tables["node"], "kernel_parameters": list(trial.flags.kernel_parameters)}
     experiment = adhoc.build_experiment(submitted, folder, **tables)
     if trial.provider.is_local:

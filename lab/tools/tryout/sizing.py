@@ -16,7 +16,7 @@ from msgspec import structs
 from lab.core.formatting import MIB
 from lab.core.model import LabError, UsageError
 from lab.experiment.model import Experiment
-from lab.kubernetes.contract import EVICTION_THRESHOLD
+from lab.kubernetes.contract import DEFAULT_THRESHOLD
 from lab.manifest.workloads import Workload
 from lab.nodes.contract import MachineSize
 from lab.rules.defaults import PodResources, aggregate, apply_defaults, parse_resource_list
@@ -26,7 +26,7 @@ from lab.rules.quantities import parse_memory_bytes
 from lab.tools.admission.overhead import apply_overhead
 
 NODE_HEADROOM_MIB = 3072
-"""Memory that a node needs besides its pods, including the eviction threshold of 2 GiB."""
+"""The memory that a node gets besides the pods' requests, for the system and for programs that use more."""
 MEMORY_MARGIN = Fraction(11, 10)
 LEAST_NODE_MIB = 512
 MAX_OVERCOMMIT = 32
@@ -77,7 +77,7 @@ def find_memory_limit() -> int:
 
 
 def estimate_allocatable_mib(memory_mib: int) -> Fraction:
-    """Return a lower bound for a node of ``--node-memory``: its kernel and the eviction threshold take the rest."""
+    """Return a lower bound for a node of this size: its kernel and the eviction threshold take the rest."""
     return Fraction(memory_mib * 31, 32) - 200
 
 
@@ -110,7 +110,7 @@ def explain_too_large(workload: Workload, chosen: Size, most_cpus: int | None) -
 def explain_exceeds_machine(workload: Workload, machine: MachineSize) -> str:
     """Return why a pod cannot fit on a droplet or a host, or an empty string."""
     cpus, requested_mib = sum_requests([workload])
-    threshold_mib = parse_memory_bytes(EVICTION_THRESHOLD) // MIB
+    threshold_mib = parse_memory_bytes(DEFAULT_THRESHOLD) // MIB
     most_mib = max(0, machine.memory_mib - threshold_mib)
     clauses = []
     if cpus > machine.vcpus:

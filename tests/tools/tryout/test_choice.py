@@ -8,7 +8,6 @@ from lab.tools.tryout.choice import choose_mode
 from lab.tools.tryout.limits.stage import LIFE_STAGE, SAMPLING_STAGE
 from lab.tools.tryout.request import TryFlags
 from lab.tools.tryout.rounds import EXTENSION_FILE
-from lab.tools.tryout.sizing import Size
 
 
 def choose(**flags):
@@ -55,7 +54,7 @@ def test_live_gets_the_context(tmp_path, monkeypatch):
 
 @pytest.mark.parametrize("flags", [{}, {"duration_s": 5}, {"keep": True}, {"find_limit": True}])
 def test_every_watch_measures_volumes_more_often(flags):
-    assert choose(real_images=True, **flags).build_tables(Size())["kubelet"]["volumeStatsAggPeriod"] == "3s"
+    assert choose(real_images=True, **flags).build_tables()["kubelet"]["volumeStatsAggPeriod"] == "3s"
 
 
 @pytest.mark.parametrize(
