@@ -16,7 +16,7 @@ def test_the_kubelet_must_report_every_setting():
     # As a kubelet reports it: normalized durations, and additional defaults.
     reported |= {
         "syncFrequency": "5m0s",
-        "evictionHard": {"memory.available": "2Gi", "nodefs.available": "5%"},
+        "evictionHard": {"memory.available": "100Mi", "nodefs.available": "5%"},
         "port": 1,
     }
     check_config_applied("node", config, json.dumps({"kubeletconfig": reported}))

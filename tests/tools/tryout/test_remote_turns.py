@@ -95,12 +95,18 @@ def test_an_account_may_lack_the_larger_default() -> None:
 
 
 @pytest.mark.parametrize("flags", [SMALL_DROPLET, HOST])
-@pytest.mark.parametrize(("large", "reason"), [({"cpu": "3"}, "3 CPUs, but"), ({"memory": "3Gi"}, "3072 MiB")])
+@pytest.mark.parametrize(("large", "reason"), [({"cpu": "3"}, "3 CPUs, but"), ({"memory": "4Gi"}, "4096 MiB")])
 def test_a_pod_that_exceeds_the_machine_is_named_and_the_others_run(flags: str, large: JSON, reason: str) -> None:
     planned, turns = plan(flags, [large, {"cpu": "2"}])
     [pod] = planned.unmeasured
     assert (turns, pod.code) == ([1], EXIT_UNKNOWN)
     assert reason in pod.reason
+
+
+def test_a_small_droplet_takes_a_pod_of_more_than_half_its_memory() -> None:
+    planned, turns = plan(SMALL_DROPLET, [{"memory": "2500Mi"}])
+    assert turns == [1]
+    assert not planned.unmeasured
 
 
 def test_an_unknown_size_is_invalid_input(capfd: pytest.CaptureFixture[str]) -> None:
@@ -110,5 +116,5 @@ def test_an_unknown_size_is_invalid_input(capfd: pytest.CaptureFixture[str]) -> 
 
 def test_no_droplet_is_rented_if_no_pod_fits_it(capfd: pytest.CaptureFixture[str]) -> None:
     with patch.object(steps, "run_groups", side_effect=NodeError("rented")):
-        assert try_pods(SMALL_DROPLET, [{"cpu": "3"}, {"memory": "3Gi"}]) == EXIT_USAGE
+        assert try_pods(SMALL_DROPLET, [{"cpu": "3"}, {"memory": "4Gi"}]) == EXIT_USAGE
     assert "3 CPUs, but" in capfd.readouterr().err
