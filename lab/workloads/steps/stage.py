@@ -18,7 +18,6 @@ from lab.experiment.model import Experiment
 from lab.experiment.schema import Step
 from lab.kubernetes.client.kubectl import EXEMPT
 from lab.preparation.masks.masked_output import build_masker, mask_output
-from lab.preparation.masks.masking import Masker
 from lab.preparation.masks.secrets import strip_step
 from lab.preparation.real_images import strip_secrets
 from lab.stages.common.collecting import inside
@@ -100,7 +99,7 @@ def _run_step(ctx: StageContext, number: int, step: Step, journal: Journal, watc
             watch.advance()
         started = time.monotonic()
         answer, ctx = execute(ctx, step)
-        ctx.save(f"{number}-answer.json", answer.serialize(_choose_masker(ctx.experiment, answer)))
+        ctx.save(f"{number}-answer.json", answer.serialize(build_masker(ctx.experiment)))
         _wait_for_effect(ctx, number, step, answer, before)
         duration_s = time.monotonic() - started
         ctx.save(f"{number}-duration.txt", f"{duration_s:.1f}\n")
@@ -114,13 +113,6 @@ def _run_step(ctx: StageContext, number: int, step: Step, journal: Journal, watc
         raise
     save_snapshot(ctx, number, step, journal, watch)
     return ctx
-
-
-def _choose_masker(experiment: Experiment, answer: ActionResult) -> Masker:
-    """Without real images, only the experiment's own command prints a Secret, and its claims compare that output."""
-    if answer.command and not experiment.node.real_images:
-        return Masker(())
-    return build_masker(experiment)
 
 
 def _wait_for_effect(ctx: StageContext, number: int, step: Step, answer: ActionResult, before: Baseline) -> None:

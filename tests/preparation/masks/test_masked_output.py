@@ -104,7 +104,7 @@ def collect(name, experiment, host, folder):
 @pytest.mark.parametrize(
     ("stage", "cases", "files"),
     [
-        ("steps", STEPS, {"plan.json", "2-answer.json", "4-problem.txt", "printed"}),
+        ("steps", STEPS, {"plan.json", "2-answer.json", "3-answer.json", "4-problem.txt", "printed"}),
         ("steps", REAL_IMAGES + STEPS, {"3-answer.json", "1-logs.jsonl", "1-events.json", "1-pods.json"}),
         ("watch", REAL_IMAGES + "stages.watch.duration_s = 1" + STEPS, {"watch-1.jsonl", "events-1.json"}),
     ],
@@ -117,9 +117,6 @@ def test_a_stage_stores_and_prints_no_password(tmp_path, seed, stage, cases, fil
 
     saved = collect(stage, load(tmp_path, cases, *passwords), host, tmp_path)
 
-    if not cases.startswith(REAL_IMAGES):
-        # The experiment's own command asked for the value, and released claims compare it.
-        assert "***[db/" not in saved.pop("3-answer.json")
     assert files <= {name for name, text in saved.items() if "***[db/" in text}
     for name, text in {**saved, "command lines": "\n".join(host.argvs)}.items():
         for password in passwords:
