@@ -265,7 +265,7 @@ def _select_containing(analyses: Sequence[Analysis], readings: Sequence[Reading]
 def update_summary(reader: Reader, store: Store) -> tuple[list[Analysis], ResultGrid[Reading]]:
     """Read all stored results, print the warnings about them and write the reports."""
     analyses, grid = reader.read_analyses(store, migrate=True)
-    write_reports(reader.experiment, store, analyses, grid)
+    write_reports(reader.experiment, store, analyses, grid, console.warn)
     return analyses, grid
 
 

@@ -2,12 +2,17 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from pathlib import Path
 
 from lab import __version__
 from lab.core.files import write_atomically
 from lab.core.model import sha256_json
 from lab.report.analysis import OUTDATED_NOTE, Analysis
+from lab.report.summary.foreign_files import move_aside
+
+_DARK_STYLE = "</metadata><style>@media (prefers-color-scheme: dark)"
+"""What the lab adds to each of its SVG files. Those of ``--plots`` have no other mark."""
 
 
 def list_charted_stages(analysis: Analysis) -> list[str]:
@@ -16,7 +21,7 @@ def list_charted_stages(analysis: Analysis) -> list[str]:
     return [name for name in analysis.measured_stages if analysis.stages[name].chart and name in observed]
 
 
-def update_charts(folder: Path, analysis: Analysis) -> None:
+def update_charts(folder: Path, analysis: Analysis, warn: Callable[[str], None]) -> None:
     """Draw the charts that the summary shows, unless their files were drawn from the same attempts and texts."""
     for stage in list_charted_stages(analysis):
         file = folder / f"{stage}.svg"
@@ -29,4 +34,5 @@ def update_charts(folder: Path, analysis: Analysis) -> None:
             continue
         from lab.report.pictures import render_file
 
+        move_aside(file, lambda text: _DARK_STYLE in text, warn)
         write_atomically(file, render_file(analysis, stage, "svg") + marker)

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+import re
+from collections.abc import Callable, Sequence
 
 from lab.core.files import write_atomically
 from lab.core.texts import read_text
@@ -10,23 +11,36 @@ from lab.experiment.model import Experiment
 from lab.report.analysis import Analysis
 from lab.report.summary import check as summary_check
 from lab.report.summary.chart_files import update_charts
+from lab.report.summary.foreign_files import move_aside
 from lab.report.versions import REFERENCE
 from lab.results.grid import ResultGrid
 from lab.results.reading import Reading
 from lab.results.store import Store
 from lab.stages import by_name
 
+_END_OF_UPGRADES = re.compile(r"^From .+, run \S+, inputs \w+\.\n\Z", re.MULTILINE)
+
 
 def write_reports(
-    experiment: Experiment, store: Store, analyses: Sequence[Analysis], grid: ResultGrid[Reading]
+    experiment: Experiment,
+    store: Store,
+    analyses: Sequence[Analysis],
+    grid: ResultGrid[Reading],
+    warn: Callable[[str], None],
 ) -> None:
-    """Write all reports to the results folder."""
+    """Write all reports to the results folder. A user's file of the same name is renamed, with a warning."""
     if analyses:
-        update_charts(store.root, analyses[0])
+        update_charts(store.root, analyses[0], warn)
     if upgrades := format_upgrades(grid.attempts, experiment):
+        move_aside(store.root / "upgrade.md", _is_generated_upgrade_report, warn)
         write_atomically(store.root / "upgrade.md", upgrades)
     summary = summary_check.render_marked(analyses, grid, read_notes(store))
+    move_aside(store.root / "summary.md", summary_check.is_generated, warn)
     write_atomically(store.root / "summary.md", summary)
+
+
+def _is_generated_upgrade_report(text: str) -> bool:
+    return bool(_END_OF_UPGRADES.search(text))
 
 
 def format_upgrades(attempts: Sequence[Reading], experiment: Experiment) -> str:
