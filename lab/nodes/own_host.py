@@ -30,6 +30,7 @@ KUBERNETES_PATHS = (
 """Paths that indicate an existing Kubernetes installation, including the lab's."""
 UNINSTALL_SCRIPT = Path(__file__).with_name("own_host_remove.sh")
 UNINSTALL_S = 420.0
+MAX_LISTED = 10
 K3S_DISK_MIB = 1024
 ARCHITECTURES = {"Linux x86_64": "amd64", "Linux aarch64": "arm64"}
 TOOLS = ("curl", "python3", "systemd-run", "tar")
@@ -116,7 +117,7 @@ class OwnHostProvider(folders.FolderProvider):
             "use a machine that you can reinstall"
         )
         host = _connect(address, RemoteHost)
-        _require_no_kubernetes(host)
+        _require_unused(host)
         facts = _read_facts(host)
         upload = partial(host.put, files, mode=0o755, timeout_s=UPLOAD_S)
         with folders.create_locked(self._folders, folders.generate_id(name)) as folder:
@@ -158,18 +159,29 @@ def _inspect(host: SshHost) -> str:
     script = 'for tool; do command -v "$tool" >/dev/null || echo "$tool"; done'
     if missing := _read_output(host, "sh", "-c", script, "sh", *TOOLS).split():
         raise NodeError(f"install {', '.join(missing)} on {host.name}")
-    _require_no_kubernetes(host)
+    _require_unused(host)
     if reason := disk.explain_shortage(host, K3S_DISK_MIB):
         raise NodeError(f"{host.name}: {reason}")
     return ARCHITECTURES[system]
 
 
-def _require_no_kubernetes(host: SshHost) -> None:
+def _require_unused(host: SshHost) -> None:
+    """Raise ProviderRefusal if the host has Kubernetes, or anything else that the cleanup would delete."""
     if existing := _read_output(host, "ls", "-d", *KUBERNETES_PATHS).split():
         host.close()
         raise ProviderRefusal(
             f"{host.name}: Kubernetes is already installed ({', '.join(existing)}); nothing was changed. "
             "Use another machine, or run `lab gc` if a previous run left it behind"
+        )
+    dry_run = Command(argv=("sh", "-s", "--", "--dry-run"), stdin=UNINSTALL_SCRIPT.read_text(), repeatable=True)
+    if endangered := host.run(dry_run).stdout.splitlines():
+        host.close()
+        if len(endangered) > MAX_LISTED:
+            endangered[MAX_LISTED:] = [f"and {len(endangered) - MAX_LISTED} more"]
+        listed = "".join(f"\n  {line}" for line in endangered)
+        raise ProviderRefusal(
+            f"{host.name}: the cleanup after a run would delete what the host already has; nothing was changed. "
+            f"Use another machine, or move or remove these first:{listed}"
         )
 
 

@@ -12,7 +12,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from lab.core.model import NodeError, UsageError
+from lab.core.model import NodeError, ProviderRefusal, UsageError
 from lab.core.signals import interrupt_on_signal
 from lab.nodes import own_host
 from lab.nodes.host import Command, put_texts
@@ -76,6 +76,52 @@ def test_a_host_with_kubernetes_is_rejected_until_the_labs_installation_is_remov
         pass
 
 
+def run_script(host, script):
+    return host.run(Command(argv=("sh", "-ec", script), timeout_s=120)).stdout
+
+
+OTHER_WORK = """
+mkdir -p /var/log/containers /var/log/pods/empty
+iptables -N DOCKER-USER
+iptables -N ufw-user-input
+iptables -A ufw-user-input -p tcp --dport 5432 -j DROP
+"""
+ENDANGERED = """
+echo mine >/var/log/containers/my-service.log
+iptables -t nat -N CNI-DN-mine
+iptables -A INPUT -p tcp --dport 5432 -j DROP -m comment --comment "only kube-prod may connect"
+ip link add cni0 type bridge
+"""
+SHOW = "iptables -S; iptables -t nat -S; ls /sys/class/net; cat /var/log/containers/* 2>/dev/null || true"
+
+
+@pytest.mark.exhaustive
+def test_a_host_is_refused_only_while_the_cleanup_would_delete_something(host_provider, node):
+    run_script(node.host, OTHER_WORK)
+    with_other_work = run_script(node.host, SHOW)
+    with open_node(host_provider, keep=True) as accepted:
+        run_script(node.host, ENDANGERED)
+    before = run_script(node.host, SHOW)
+
+    with pytest.raises(ProviderRefusal) as refusal, open_node(host_provider):
+        pytest.fail("the host must be rejected")
+
+    _, *listed = str(refusal.value).split("\n  ")
+    assert sorted(listed) == [
+        "/var/log/containers",
+        'iptables: -A INPUT -p tcp -m tcp --dport 5432 -m comment --comment "only kube-prod may connect" -j DROP',
+        "iptables: :CNI-DN-mine - [0:0]",
+        "network interface: cni0",
+    ]
+    assert host_provider.checks()[0].fix == str(refusal.value)
+    assert run_script(node.host, SHOW) == before
+    host_provider.delete_node(accepted.id)
+    assert run_script(node.host, SHOW) == with_other_work
+    host_provider.require_ready()
+    with open_node(host_provider):
+        pass
+
+
 @pytest.mark.exhaustive
 @pytest.mark.skipif(not shutil.which("ssh-agent"), reason="OpenSSH is not installed")
 def test_an_alias_of_a_local_vm_logs_in_with_the_agent(node, tmp_path, monkeypatch):
@@ -101,7 +147,7 @@ def test_an_alias_of_a_local_vm_logs_in_with_the_agent(node, tmp_path, monkeypat
 
 @pytest.mark.parametrize(("system", "result"), [("Linux aarch64", "(arm64)"), ("Darwin arm64", "use Linux")])
 def test_the_architecture_comes_from_the_host(tmp_path, monkeypatch, system, result):
-    monkeypatch.setattr(own_host, "_connect", Mock())
+    monkeypatch.setattr(own_host, "_connect", lambda address: Mock(run=lambda command: Mock(stdout="")))
     monkeypatch.setattr(own_host, "_read_output", lambda _, *argv: system if argv[0] == "uname" else "")
     monkeypatch.setattr(own_host.disk, "explain_shortage", lambda host, needed_mib: "")
     assert result in str(OwnHostProvider(tmp_path, None, HostOptions(host="vm"), print).checks())

@@ -36,7 +36,7 @@ def open_node(provider, keep=False):
 
 def is_uninstalled(sshd):
     script = own_host.UNINSTALL_SCRIPT.read_bytes()
-    return any(command.stdin == script for command in sshd.received)
+    return any(command.stdin == script and "--dry-run" not in command.line for command in sshd.received)
 
 
 def test_a_healthy_host_is_inspected_through_sudo_and_left_alone(provider, sshd):
@@ -72,6 +72,22 @@ def test_kubernetes_that_was_installed_after_the_preflight_is_not_touched(provid
     sshd.wait_disconnected()
 
 
+def test_a_host_is_refused_with_the_start_of_what_the_cleanup_would_delete(provider, sshd):
+    sshd.answers["sh"] = Answer("".join(f"iptables: rule {number}\n" for number in range(1, 14)))
+    with pytest.raises(ProviderRefusal, match=r"\n  iptables: rule 10\n  and 3 more$"), open_node(provider):
+        pytest.fail("the host must be rejected")
+    assert not is_uninstalled(sshd)
+    assert provider.list_nodes() == []
+    sshd.wait_disconnected()
+
+
+def test_a_host_that_cannot_be_searched_is_not_used(provider, sshd):
+    sshd.answers["sh"] = Answer(status=2)
+    with pytest.raises(NodeError, match="--dry-run"), open_node(provider):
+        pytest.fail("the host must be rejected")
+    assert not is_uninstalled(sshd)
+
+
 def test_the_host_is_cleaned_up_after_an_error(provider, sshd):
     with pytest.raises(RuntimeError), open_node(provider) as node:
         raise RuntimeError
@@ -90,16 +106,18 @@ def test_a_kept_host_is_cleaned_up_when_it_is_deleted(provider, sshd):
 
 
 def test_a_failed_cleanup_is_reported_and_can_be_repeated(provider, sshd):
-    sshd.answers["sh"] = Answer("could not remove: /opt/lab", status=1)
     with pytest.raises(CleanupError, match=r"could not remove.*lab down mine-"), open_node(provider):
-        pass
+        sshd.answers["sh"] = Answer("could not remove: /opt/lab", status=1)
     assert [record.is_left_over for record in provider.list_nodes()] == [True]
 
 
 def test_a_failed_cleanup_does_not_hide_the_error_of_the_run(provider, sshd):
-    sshd.answers["sh"] = Answer(status=1)
-    with pytest.raises(CleanupError, match=r"^the cause\n.*cleanup failed"), open_node(provider):
+    def fail():
+        sshd.answers["sh"] = Answer(status=1)
         raise NodeError("the cause")
+
+    with pytest.raises(CleanupError, match=r"^the cause\n.*cleanup failed"), open_node(provider):
+        fail()
 
 
 def test_only_a_refused_login_gets_advice_on_keys(provider, sshd, tmp_path):
