@@ -213,12 +213,9 @@ class Analysis:
 
     @cached_property
     def headlines(self) -> Mapping[str, list[str]]:
-        """The headlines that the results support, by stage. Beside current results, only those count."""
-        current = [stage for stage, table in self.group.tables.items() if not table.changes]
+        """The headlines that the results support, by stage."""
         by_stage: dict[str, list[str]] = {}
         for claim in self.claims:
-            if current and claim.stage not in current:
-                continue
             if headline := self.write_headline(claim):
                 by_stage.setdefault(claim.stage, []).append(headline)
         return by_stage
@@ -427,7 +424,7 @@ class Analysis:
     def explain_falsified(self, claim: Claim) -> str:
         """Return the sentence that follows a claim's verdict FALSIFIED, or an empty string."""
         table = self.group.tables.get(claim.stage)
-        return explain_falsified(claim, table.attempts, is_outdated=table.is_outdated) if table else ""
+        return explain_falsified(claim, table.attempts) if table else ""
 
     def list_remarks(self, verdict: Verdict) -> list[str]:
         """Describe the claims with a verdict, grouped by reason. Those that held appear only with a warning."""

@@ -57,18 +57,14 @@ def lists_article_order(claim: Claim) -> bool:
     return _is_same(claim.falsify, f"any([order != {ORDERS[claim.stage]} for order in orders])")
 
 
-def explain_falsified(claim: Claim, attempts: Sequence[Reading], *, is_outdated: bool = False) -> str:
-    """Return what follows the verdict if other pods have falsified the article's order, or else an empty string.
-
-    Outdated attempts get no advice, because today's pods may be the article's again.
-    """
+def explain_falsified(claim: Claim, attempts: Sequence[Reading]) -> str:
+    """Return what follows the verdict if other pods have falsified the article's order, or else an empty string."""
     if not lists_article_order(claim):
         return ""
     for attempt in attempts:
         verdicts = {judgement.claim: judgement.verdict for judgement in attempt.judgements}
         if verdicts.get(claim.id) is Verdict.FALSIFIED and not _has_article_pods(attempt):
-            advice = "this verdict is outdated" if is_outdated else advise_edit(claim)
-            return f"This claim lists the article's order, which other pods need not follow: {advice}."
+            return f"This claim lists the article's order, which other pods need not follow: {advise_edit(claim)}."
     return ""
 
 

@@ -20,17 +20,25 @@ def build_frame(grid: ResultGrid[Reading]) -> pd.DataFrame:
     """Return the values of all selected attempts. Missing values are empty, never zero.
 
     If there are several tables for a stage, the columns ``environment`` and ``inputs`` tell their rows apart.
+    If any value predates an edit of its stage's inputs, the column ``outdated`` marks it.
     If any value came with the lab, the last column is ``reference``.
     """
     frames = []
     for group in grid.groups:
         for table in group.tables.values():
             environment = format_facts({**group.facts, **table.setup})
-            origin = {"environment": environment, "inputs": table.inputs, "reference": str(group.is_reference).lower()}
+            origin = {
+                "environment": environment,
+                "inputs": table.inputs,
+                "outdated": str(table.is_outdated).lower(),
+                "reference": str(group.is_reference).lower(),
+            }
             frames.append(list_values(table.attempts, _escape).assign(**origin))
     columns = list(COLUMNS)
     if _has_several_tables(grid):
         columns += ["environment", "inputs"]
+    if any(table.is_outdated for group in grid.groups for table in group.tables.values()):
+        columns.append("outdated")
     if any(group.is_reference for group in grid.groups):
         columns.append("reference")
     return pd.concat(frames, ignore_index=True)[columns] if frames else pd.DataFrame(columns=columns)

@@ -71,8 +71,7 @@ def _add_analysis(suites: dict[str, _Suite], analysis: Analysis, suffix: str) ->
         for attempt in comparison.attempts:
             cases = _build_cases(attempt, analysis)
             if comparison.changes and (attempt.judgements or not comparison.is_removed):
-                message = f"changed since it was measured: {', '.join(comparison.changes)}"
-                cases[stage, "inputs are current"] = _Result("error", message)
+                cases[stage, "inputs are current"] = _Result("error", comparison.describe_changes())
             if attempt.is_reference:
                 cases = {key: _mark_as_reference(result) for key, result in cases.items()}
             suites[attempt.cell.name + suffix].update(cases)

@@ -7,12 +7,12 @@ the user's measurements with those that ship with the lab. Reports draw their co
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import cached_property
 from itertools import chain, zip_longest
 
 from lab.core.formatting import group_pairs
-from lab.core.model import Cell, ResultsError
+from lab.core.model import Cell, Judgement, ResultsError, Verdict
 from lab.core.version import Version
 from lab.experiment.model import Experiment
 from lab.results.choice import (
@@ -23,7 +23,7 @@ from lab.results.choice import (
     rank,
 )
 from lab.results.identity import node_setup
-from lab.results.identity.compare import Identity
+from lab.results.identity.compare import Identity, name_inputs
 from lab.results.identity.revisions import RevisionChange, mark_changes
 from lab.results.reading import Reading
 from lab.results.standing import Standing, State, assess
@@ -41,8 +41,15 @@ class StageTable:
 
     @cached_property
     def attempts(self) -> tuple[Reading, ...]:
-        """The measurements in this table, one for each Kubernetes version."""
-        return tuple(standing.attempt for standing in self.standings if standing.attempt)
+        """The measurements in this table, one for each Kubernetes version.
+
+        If the table is outdated, every verdict is UNKNOWN: the claims are about today's pods, and the values are not.
+        ``standings`` has the verdict of each measurement by itself.
+        """
+        attempts = tuple(standing.attempt for standing in self.standings if standing.attempt)
+        if not self.is_outdated:
+            return attempts
+        return tuple(_make_unknown(attempt, self.describe_changes()) for attempt in attempts)
 
     @cached_property
     def identities(self) -> Mapping[str, Identity]:
@@ -77,6 +84,10 @@ class StageTable:
     def is_outdated(self) -> bool:
         """Whether an input of the stage, such as a pod, was edited after these results. Labels and claims are none."""
         return bool(self.changes)
+
+    def describe_changes(self) -> str:
+        """Say why the table is outdated, as in ``changed since it was measured: manifest/web``."""
+        return f"changed since it was measured: {name_inputs(self.changes)}"
 
     @property
     def missed_changes(self) -> tuple[RevisionChange, ...]:
@@ -119,6 +130,14 @@ class StageTable:
         change, so it differs from the hash of a new result even if the files are the same.
         """
         return mark_changes(attempt.stamp, self.missed_changes).digest[:12]
+
+
+def _make_unknown(attempt: Reading, reason: str) -> Reading:
+    judgements = tuple(
+        Judgement(claim=judgement.claim, claim_digest=judgement.claim_digest, verdict=Verdict.UNKNOWN, reason=reason)
+        for judgement in attempt.judgements
+    )
+    return replace(attempt, judgements=judgements)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -248,7 +248,7 @@ def test_an_undone_edit_brings_no_advice_to_edit_the_claim(clone):
     texts, _ = read_reports(clone)
 
     for text in texts:
-        assert f"{EXPLANATION}: this verdict is outdated." in text
+        assert "changed since it was measured" in text
         assert "write yours" not in text
 
 

@@ -33,7 +33,7 @@ NODE_INPUTS = ("kubelet/", "hugepages/", "program/", "kernel_parameters", "conte
 def describe_cause(analysis: Analysis) -> str:
     """Return the cause of the article's bug, if these results show it."""
     rows = analysis.effects([cell for cell in analysis.group.cells if article.has_bug(cell)])
-    is_seen = any(row.has_bad_value and row.claim.id in TOPICS for row in rows)
+    is_seen = any(row.has_bad_value and row.claim.id in TOPICS and not row.is_outdated for row in rows)
     return article.CAUSE if article.get_subject(analysis.claims) and is_seen else ""
 
 

@@ -109,10 +109,13 @@ def _explain_not_judged(analysis: Analysis, results: Sequence[Result]) -> list[s
     """Return a sentence for each reason why a finding was measured, but neither reproduced nor falsified."""
     changed = _select(results, None)
     same_pods = {stage for stage in changed if article_values.has_same_pods(analysis.group.tables[stage])}
+    unknown = _select(results, Verdict.UNKNOWN)
+    outdated = {stage for stage in unknown if analysis.group.tables[stage].is_outdated}
     by_reason = {
         "the pods have changed": {stage: cells for stage, cells in changed.items() if stage not in same_pods},
         "the claims have changed": {stage: cells for stage, cells in changed.items() if stage in same_pods},
-        "a verdict is unknown": _select(results, Verdict.UNKNOWN),
+        "an input has changed": {stage: cells for stage, cells in unknown.items() if stage in outdated},
+        "a verdict is unknown": {stage: cells for stage, cells in unknown.items() if stage not in outdated},
     }
     return [f"Not judged, because {reason}: {_name(stages)}." for reason, stages in by_reason.items() if stages]
 

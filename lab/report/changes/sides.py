@@ -135,13 +135,13 @@ def build_attempt_side(attempt: Reading) -> Side:
 
 
 def _list_attempts(analyses: Sequence[Analysis], cells: Sequence[Cell]) -> list[Reading]:
-    """Return the attempts of some cells, in the order of the stages."""
+    """Return the attempts of some cells, in the order of the stages. Outdated ones keep their claims' warnings."""
     names = {cell.name for cell in cells}
     attempts = []
     for stage in analyses[0].stages:
         for analysis in analyses:
             if table := analysis.group.tables.get(stage):
-                attempts += [attempt for attempt in table.attempts if attempt.cell.name in names]
+                attempts += [entry.attempt for entry in table.standings if entry.attempt and entry.cell.name in names]
     return attempts
 
 

@@ -2,17 +2,20 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from itertools import product
 
 from rich.cells import cell_len
 
+from lab.claims.language import Claim
+from lab.core.formatting import count
 from lab.core.markdown import strip_markup
 from lab.core.model import Verdict
 from lab.report.analysis import WORST_FIRST, Analysis
 from lab.report.article_claims import has_effect_if_missed
 from lab.report.tables.grids import Grid, split
 from lab.report.tables.pivot import build_grids
-from lab.report.versions import join_names, name_exactly
+from lab.report.versions import join_names, join_with_and, name_exactly
 
 WIDTH = 78
 """The usable width of a table in an 80-column terminal."""
@@ -62,14 +65,20 @@ def build_verdicts_table(analysis: Analysis, *, with_held: bool, with_values: bo
     """Return header and rows: a row per claim and verdict, the worst first. Versions with one reason share a line.
 
     The cause of a failed stage is given for its first claim only. Without the held claims, a miss whose effect is in
-    the closing table gets no row either: ``Analysis.describe_missed_effect`` has its sentence.
+    the closing table gets no row either: ``Analysis.describe_missed_effect`` has its sentence. The claims of
+    outdated stages then share one row.
     """
     labels = {cell.name: name_exactly(cell) for cell in analysis.group.cells}
     judgements = analysis.brief_judgements
     causes = {(attempt.cell.name, attempt.stage): attempt.cause for attempt in analysis.group.attempts}
     shown: set[tuple[str, str]] = set()
     rows = []
+    outdated = [] if with_held else _list_outdated_claims(analysis)
     for verdict, claim in product(WORST_FIRST, analysis.claims):
+        if claim in outdated:
+            if verdict is Verdict.UNKNOWN and claim is outdated[0]:
+                rows.append([verdict.value, _describe_outdated_claims(outdated)])
+            continue
         versions_by_reason: dict[str, list[str]] = {}
         for cell, judgement in judgements.get(claim.id, {}).items():
             is_notable = verdict is not Verdict.HELD or judgement.warning
@@ -91,3 +100,13 @@ def build_verdicts_table(analysis: Analysis, *, with_held: bool, with_values: bo
             text = "\n  ".join([claim.title, *lines])
             rows.append([verdict.value, text])
     return ["Verdict", "Claim"], rows
+
+
+def _list_outdated_claims(analysis: Analysis) -> list[Claim]:
+    judged = [claim for claim in analysis.claims if claim.id in analysis.brief_judgements]
+    return [claim for claim in judged if analysis.group.tables[claim.stage].is_outdated]
+
+
+def _describe_outdated_claims(claims: Sequence[Claim]) -> str:
+    stages = join_with_and(list(dict.fromkeys(claim.stage for claim in claims)))
+    return f"{count(len(claims), 'claim')} of {stages}\n  changed since it was measured"

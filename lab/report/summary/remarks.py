@@ -127,7 +127,7 @@ def list_facts(analysis: Analysis) -> list[str]:
 def list_excluded(result_grid: ResultGrid[Reading]) -> list[str]:
     """List excluded attempts and the verdicts that a newer attempt changed, to expose retrying until a claim holds."""
     lines = [f"{reason}: {', '.join(names)}" for reason, names in group_invalid(result_grid).items()]
-    chosen = {get_choice_key(attempt): attempt for attempt in result_grid.attempts}
+    chosen = {get_choice_key(attempt): attempt for attempt in result_grid.chosen}
     own_first = sorted(sort_for_display(result_grid.replaced), key=lambda attempt: attempt.is_reference)
     for attempt in own_first:
         name = format_attempt(attempt)
