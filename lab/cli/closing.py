@@ -20,6 +20,8 @@ def show_answer(analysis: Analysis, news: News, *, with_held: bool, with_values:
     """Print the answer, its table and what did not hold. For the article they fit on one screen."""
     opening = format_opening(analysis)
     console.show(f"\n{opening}\n" if opening else "", "bold")
+    for text in analysis.describe_absent_blocks():
+        console.show(f"{strip_markup(text)}.\n")
     footnotes = news.list_footnotes(analysis)
     for header, rows in build_effects_tables(analysis, news):
         if rows:

@@ -17,6 +17,7 @@ from lab.core.formatting import count, group_pairs
 from lab.core.markdown import protect, strip_markup
 from lab.core.model import Cell, Judgement, Verdict
 from lab.experiment.model import Experiment
+from lab.report import article_block
 from lab.report import article_claims as article
 from lab.report.article_cpu import lacks_control
 from lab.report.article_order import explain_falsified, read_effect
@@ -89,6 +90,7 @@ class Analysis:
     claims: Sequence[Claim]
     stages: Mapping[str, Stage]
     labels: Mapping[str, str]
+    experiment: Experiment
     others: Sequence[Group] = ()
     heading: str = ""
     warnings: Sequence[str] = ()
@@ -212,6 +214,28 @@ class Analysis:
         return brief
 
     @cached_property
+    def stages_without_block(self) -> list[str]:
+        """The stages in which the article's claims met pods that are not known to have had ``resources: {}``."""
+        claimed = {claim.stage for claim in self.claims if article.is_released(claim)}
+        tables = [self.group.tables[stage] for stage in self.measured_stages if stage in claimed]
+        return [table.stage for table in tables if not article_block.was_submitted(table, self.experiment)]
+
+    @property
+    def effects_title(self) -> str:
+        """The header above the labels of the effects, in Markdown."""
+        return article.title_effects(self.claims, has_block=not self.stages_without_block)
+
+    def describe_absent_blocks(self) -> list[str]:
+        """Say which stages do not test the article's claims, because their pods lack ``resources: {}``."""
+        tables = [self.group.tables[stage] for stage in self.stages_without_block]
+        stages_by_reason = group_pairs(
+            (article_block.explain_absence(table.attempts[0], self.experiment), table.stage)
+            for table in tables
+            if article_block.knows_manifests(table)
+        )
+        return [article_block.describe(reason, stages) for reason, stages in stages_by_reason.items()]
+
+    @cached_property
     def headlines(self) -> Mapping[str, list[str]]:
         """The headlines that the results support, by stage."""
         by_stage: dict[str, list[str]] = {}
@@ -223,6 +247,8 @@ class Analysis:
     def write_headline(self, claim: Claim) -> str:
         """Return a claim's headline for the versions that support it, or an empty string."""
         if not claim.headline:
+            return ""
+        if claim.stage in self.stages_without_block and article.is_released(claim):
             return ""
         failed = self._list_failed_cells(claim)
         if failed and VERSIONS not in claim.headline:
@@ -495,6 +521,7 @@ def build_analyses(
             claims=claims,
             stages=by_name,
             labels=experiment.labels,
+            experiment=experiment,
             others=[other for other in groups if other is not group],
             heading=heading,
         )

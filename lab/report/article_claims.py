@@ -80,16 +80,22 @@ def get_subject(claims: Sequence[Claim]) -> str:
     return SUBJECT_YAML if is_article else ""
 
 
-def title_effects(claims: Sequence[Claim]) -> str:
-    """Return the header above the labels of the effects."""
+def title_effects(claims: Sequence[Claim], *, has_block: bool) -> str:
+    """Return the header above the labels of the effects. ``has_block`` says that each stage had the empty block."""
     topics = [finding.claims[0] for finding in FINDINGS]
     has_other_effects = any(claim.effect and claim.id not in topics for claim in claims)
-    return "A pod with `resources: {}`" if get_subject(claims) and not has_other_effects else "What happens"
+    is_about_block = has_block and get_subject(claims) and not has_other_effects
+    return "A pod with `resources: {}`" if is_about_block else "What happens"
 
 
 def is_article(claims: Sequence[Claim]) -> bool:
     """Return whether any of the claims states a finding of the article. A run of one stage has only some of them."""
-    return any(_is_bundled(claim, claim.id) for claim in claims)
+    return any(map(is_released, claims))
+
+
+def is_released(claim: Claim) -> bool:
+    """Return whether this is one of the article's claims, with the expressions that the lab has released."""
+    return _is_bundled(claim, claim.id)
 
 
 def is_cpu_claim(claim: Claim) -> bool:

@@ -16,7 +16,7 @@ from lab.core.formatting import count
 from lab.core.model import Raw
 from lab.manifest.workloads import get_mapping
 from lab.observe.lines import filter_by_kind, parse_records
-from lab.report.article.values import format_range
+from lab.report.article_values import format_range
 from lab.report.versions import join_with_and
 from lab.results.tables import StageTable
 from lab.stages.cpu.observation import Shares, ValidWindow, group_cores, select_valid

@@ -19,7 +19,6 @@ from matplotlib.patches import Rectangle
 from lab.core.markdown import strip_markup
 from lab.core.texts import printable
 from lab.report.analysis import OUTDATED_NOTE, Analysis
-from lab.report.article_claims import title_effects
 from lab.report.tables.grids import Column, Grid
 from lab.report.tables.pivot import build_grids
 from lab.report.versions import explain_gates, name_exactly
@@ -110,7 +109,7 @@ def _build_effects_grid(analysis: Analysis) -> Grid:
             text, good = row.texts[index]
             entries[key] = Entry(key, text, tone=tones[good])
         columns.append(Column("", cell.version, entries))
-    return Grid(index=(title_effects(analysis.claims),), keys=keys, columns=columns)
+    return Grid(index=(analysis.effects_title,), keys=keys, columns=columns)
 
 
 def _draw_grid(axes: Axes, grid: Grid) -> tuple[float, float]:
@@ -197,7 +196,7 @@ def render_files(analysis: Analysis) -> dict[str, bytes]:
 def render_file(analysis: Analysis, name: str, extension: str) -> bytes:
     """Render the picture of a stage, or that of the ``effects``."""
     comparison = analysis.group.tables.get(name)
-    subject = strip_markup(title_effects(analysis.claims))
+    subject = strip_markup(analysis.effects_title)
     title = analysis.stages[name].title if comparison else f"{subject} on each version"
     overrides = {"font.size": 13, "svg.hashsalt": name, "svg.fonttype": "path"}
     metadata = {"Date": None} if extension == "svg" else {"Software": None}

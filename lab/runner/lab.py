@@ -65,7 +65,7 @@ class Lab:
     def announce_result(self, reading: Reading) -> None:
         """Log one line with the verdicts of a stage that has just been measured, if ``announces_results`` is set."""
         if self.announces_results:
-            line = describe_result(reading, self.claims.claims, self.experiment.labels)
+            line = describe_result(reading, self.claims.claims, self.experiment)
             self.log(f"{reading.cell.label}: {line}")
 
     def build_grid(self, stages: Sequence[Stage] | None = None) -> ResultGrid[Attempt]:

@@ -13,6 +13,7 @@ from lab.report.ending.result_line import describe_result
 from lab.results.reading import Reading, read_all
 from tests.conftest import ROOT
 from tests.helpers import bundled_results
+from tests.helpers.captures import EXPERIMENT
 from tests.report.summary.test_layout import analyse
 
 CLAIMS = history.read(ROOT / "CLAIM.md")
@@ -53,7 +54,7 @@ def test_the_verdict_of_other_pods_names_the_line_of_the_prediction(readings, na
     edited = edit_control_pod(readings[claim.stage])
 
     assert CLAIMS.text.splitlines()[claim.predict_line - 1] == f"predict: {claim.predict}"
-    assert f"CLAIM.md line {claim.predict_line}" in describe_result(reorder(edited), CLAIMS.claims, {})
+    assert f"CLAIM.md line {claim.predict_line}" in describe_result(reorder(edited), CLAIMS.claims, EXPERIMENT)
     assert explain_falsified(claim, [edited]) == ""
 
 

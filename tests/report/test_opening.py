@@ -57,7 +57,7 @@ def test_it_opens_with_the_effect_even_if_only_a_gate_leg_has_it(readings):
 
 def test_the_line_of_a_stage_names_the_gates_too(readings):
     [reading] = [reading for reading in readings if reading.cell.label == FIX_OFF and reading.stage == "class"]
-    assert describe_result(reading, CLAIMS.claims, {}).endswith(f"held. {FIX_OFF_OPENING}")
+    assert describe_result(reading, CLAIMS.claims, EXPERIMENT).endswith(f"held. {FIX_OFF_OPENING}")
 
 
 @pytest.mark.parametrize("labels", [[FIXED], [AFFECTED, FIXED], [FIXED, FIX_OFF]], ids=str)

@@ -91,7 +91,9 @@ def select(attempts):
 
 def build_analysis(*attempts: Reading, text: str | None = None) -> Analysis:
     known = claims() if text is None else parse_claims(text)
-    return Analysis(group=select(attempts).groups[0], claims=known, stages=by_name, labels=LABELS)
+    return Analysis(
+        group=select(attempts).groups[0], claims=known, stages=by_name, labels=LABELS, experiment=EXPERIMENT
+    )
 
 
 def with_verdict(reading: Reading, claim: str, verdict: Verdict, reason: str = "changed") -> Reading:

@@ -11,8 +11,8 @@ from lab.claims.expressions import evaluate_expression
 from lab.claims.language import Claim, evaluate_effect
 from lab.core.model import Cell
 from lab.report import article_claims as article
+from lab.report import article_values
 from lab.report.analysis import Analysis, EffectRow
-from lab.report.article import values as article_values
 
 TOLERANCE = 0.1
 """By how much of the larger one two measured numbers may differ and still agree."""

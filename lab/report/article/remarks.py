@@ -8,8 +8,8 @@ from lab.claims.expressions import evaluate_condition
 from lab.claims.language import Claim, evaluate_effect
 from lab.core.model import Cell
 from lab.report import article_claims as article
+from lab.report import article_values
 from lab.report.analysis import PLACEHOLDER, Analysis
-from lab.report.article import values as article_values
 from lab.report.article.findings import SHARE_NOISE, TOLERANCE, TOPICS, FindingRow, list_findings
 from lab.report.versions import join_with_and, name_cells
 from lab.results.contrast import get_parameters
@@ -33,7 +33,8 @@ NODE_INPUTS = ("kubelet/", "hugepages/", "program/", "kernel_parameters", "conte
 def describe_cause(analysis: Analysis) -> str:
     """Return the cause of the article's bug, if these results show it."""
     rows = analysis.effects([cell for cell in analysis.group.cells if article.has_bug(cell)])
-    is_seen = any(row.has_bad_value and row.claim.id in TOPICS and not row.is_outdated for row in rows)
+    current = [row for row in rows if not row.is_outdated and row.stage not in analysis.stages_without_block]
+    is_seen = any(row.has_bad_value and row.claim.id in TOPICS for row in current)
     return article.CAUSE if article.get_subject(analysis.claims) and is_seen else ""
 
 

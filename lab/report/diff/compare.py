@@ -16,7 +16,7 @@ from lab.core.formatting import count, group_pairs
 from lab.core.model import JSON, UsageError
 from lab.experiment.model import Experiment
 from lab.experiment.substitution.table import NODE
-from lab.report.article.values import hash_pods
+from lab.report.article_values import hash_pods
 from lab.report.changes import shared_cores
 from lab.report.changes.quantities import SHARED_CORES, Quantity, classify_change, get_numbers
 from lab.report.changes.sides import CellResults, Description, EffectValue, Side

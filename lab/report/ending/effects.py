@@ -13,7 +13,6 @@ from lab.core.formatting import group_pairs, wrap
 from lab.core.markdown import strip_markup
 from lab.core.model import Cell
 from lab.report.analysis import SIGNS, Analysis
-from lab.report.article_claims import title_effects
 from lab.report.ending.news import News
 from lab.report.ending.tables import TextTable
 from lab.report.versions import name_cells, name_exactly
@@ -43,7 +42,7 @@ def build_effects_tables(analysis: Analysis, news: News) -> list[TextTable]:
     """Return the effects in one table, or in as few as fit the terminal."""
     cells = analysis.group.cells
     stages = ["Stage"]
-    labels = [strip_markup(title_effects(analysis.claims))]
+    labels = [strip_markup(analysis.effects_title)]
     values: dict[Cell, list[_Value]] = {cell: [] for cell in cells}
     for effect in analysis.effects(cells):
         if all(text == NOT_MEASURED for text, _ in effect.texts):

@@ -10,6 +10,9 @@ from lab.claims.language import Claim
 from lab.core.formatting import count, group_pairs
 from lab.core.markdown import strip_markup
 from lab.core.model import Judgement, Verdict
+from lab.experiment.model import Experiment
+from lab.report import article_block
+from lab.report import article_claims as article
 from lab.report.analysis import MAX_REASON_CHARS, WORST_FIRST, format_first_sentence
 from lab.report.article_cpu import lacks_control
 from lab.report.article_order import explain_falsified, read_effect
@@ -23,7 +26,7 @@ MAX_ITEMS = 3
 MAX_VALUES_CHARS = 260
 
 
-def describe_result(reading: Reading, claims: Sequence[Claim], labels: Labels) -> str:
+def describe_result(reading: Reading, claims: Sequence[Claim], experiment: Experiment) -> str:
     """Return a sentence with the verdicts, and then one with the finding, so that no value can pass for the result.
 
     For example: ``the quota stage ended with 2 claims held. On 1.34 a quota that forbids BestEffort pods refuses a pod
@@ -38,7 +41,13 @@ def describe_result(reading: Reading, claims: Sequence[Claim], labels: Labels) -
         counts = f"{count(len(reading.judgements), 'claim')} held" if reading.judgements else "no claims"
     if warnings := sum(bool(judgement.warning) for judgement in reading.judgements):
         counts += f", {warnings} with a warning"
-    finding = _state_finding(reading, claims, exceptions) if reading.judgements else _describe_values(reading, labels)
+    is_article = article.is_article([claim for claim in claims if claim.stage == reading.stage])
+    if is_article and (absence := article_block.explain_absence(reading, experiment)):
+        finding = f"{strip_markup(article_block.describe(absence, [reading.stage]))}."
+    elif reading.judgements:
+        finding = _state_finding(reading, claims, exceptions)
+    else:
+        finding = _describe_values(reading, experiment.labels)
     return " ".join(f"the {reading.stage} stage ended with {counts}. {finding}".split())
 
 

@@ -74,7 +74,8 @@ def lay_out(analyses: Sequence[Analysis], grid: ResultGrid[Reading], notes: str)
 
     title = format_title(first)
     yield Heading(1, first.heading or title)
-    if subject := article.get_subject(first.claims):
+    subject = article.get_subject(first.claims)
+    if subject and not first.stages_without_block:
         yield Code("yaml", subject)
     yield from _lay_out_opening(first, title)
     yield from _say([first.describe_run()], "soft")
@@ -154,6 +155,7 @@ def _lay_out_overview(analysis: Analysis, further_kinds: Sequence[str], *, is_fi
 
     if reproduced := reproduction.describe_for_report(analysis):
         yield Paragraph(reproduced, "comparison")
+    yield from _say(analysis.describe_absent_blocks())
     yield from effects or verdicts
     yield from _list(further_kinds)
     if effects and not is_collapsed:
@@ -181,7 +183,7 @@ def _split_effect_cells(analysis: Analysis) -> tuple[list[Cell], list[Cell]]:
 
 def _build_effects(analysis: Analysis, cells: Sequence[Cell], *, is_linked: bool) -> list[Block]:
     findings = list_findings(analysis, cells)
-    title = article.title_effects(analysis.claims)
+    title = analysis.effects_title
     versions = [analysis.name_column(cell) for cell in cells]
     marks = {row.stage: row.mark for row in analysis.effects(cells)}
     effects = Effects(title=title, versions=versions, findings=findings, marks=marks, is_linked=is_linked)

@@ -11,8 +11,8 @@ from lab.claims.reads import list_words
 from lab.core.formatting import group_pairs
 from lab.core.model import Cell
 from lab.report import article_claims as article
+from lab.report import article_values
 from lab.report.analysis import Analysis
-from lab.report.article import values as article_values
 from lab.report.published import Points
 from lab.report.reruns import advise_reruns, plan_reruns
 from lab.report.tables import evidence

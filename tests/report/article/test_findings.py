@@ -9,9 +9,9 @@ import pytest
 
 from lab.claims import history
 from lab.experiment.loading import read_experiment
+from lab.report import article_values
 from lab.report.analysis import build_analyses
 from lab.report.article import remarks as article_remarks
-from lab.report.article import values as article_values
 from lab.report.article.findings import is_near, list_findings
 from lab.report.page import html as page
 from lab.report.summary import markdown as summary

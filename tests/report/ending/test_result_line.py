@@ -7,10 +7,11 @@ import pytest
 
 from lab.claims.judge import judge
 from lab.claims.language import EffectRow
+from lab.core.model import Stamp
 from lab.report.ending.result_line import describe_result
 from lab.results.reading import Reading
 from lab.stages import by_name
-from tests.helpers.captures import cell_of, claims, load
+from tests.helpers.captures import EXPERIMENT, cell_of, claims, load
 
 OLD = "v1.34.12"
 NEW = "v1.37.1"
@@ -29,10 +30,10 @@ def describe(version, stage, given, *, problem="", warning=""):
     judgements = tuple(replace(judgement, warning=warning) for judgement in judged.judgements)
     reading = Mock(
         cell=cell, stage=stage, observation=judged.observation, view=judged.view, problem=judged.problem,
-        judgements=judgements,
+        judgements=judgements, stamp=Stamp(inputs=by_name[stage].hash_inputs(EXPERIMENT)),
     )  # fmt: skip
     reading.is_complete = Reading.is_complete.fget(reading)
-    return describe_result(reading, given, {})
+    return describe_result(reading, given, EXPERIMENT)
 
 
 @pytest.mark.parametrize(
@@ -94,7 +95,7 @@ def test_a_warning_is_mentioned_next_to_the_verdict():
 
 def test_a_stage_without_claims_gives_all_of_a_few_values():
     line = describe(NEW, "quota", [])
-    assert line.startswith("the quota stage ended with no claims. It measured be, Creation = refused; ")
+    assert line.startswith("the quota stage ended with no claims. It measured no requests, Creation = refused; ")
     assert line.count("Creation") == 6
 
 
@@ -102,5 +103,6 @@ def test_a_stage_without_claims_gives_only_the_bad_ones_of_many_values(monkeypat
     monkeypatch.setattr("lab.report.ending.result_line.MAX_VALUES_CHARS", 100)
     assert describe(NEW, "class", []) == "the class stage ended with no claims. It measured 8 values."
     assert describe(OLD, "class", []).endswith(
-        "among them emp-burstable, status.qosClass = BestEffort; emp-guaranteed, status.qosClass = BestEffort."
+        "among them Burstable, with resources: {}, status.qosClass = BestEffort; "
+        "Guaranteed, with resources: {}, status.qosClass = BestEffort."
     )

@@ -45,12 +45,20 @@ def hash_pods(identity: Identity) -> str:
 
 
 def has_same_pods(table: StageTable) -> bool:
-    """Return whether a stage measured the article's pods, and the experiment still has them.
+    """Return whether a stage measured the article's pods, and the experiment still has them."""
+    return has_measured_same_pods(table) and not has_edited_pods(table)
+
+
+def has_edited_pods(table: StageTable) -> bool:
+    """Return whether a manifest of a stage, or its choice of pods, has changed since it was measured."""
+    return any(name.startswith(POD_INPUTS) for name in table.changes)
+
+
+def has_measured_same_pods(table: StageTable) -> bool:
+    """Return whether a stage measured the article's pods.
 
     In a clone, the user edits the bundled files themselves, so only a recorded digest can tell.
     """
-    if any(name.startswith(POD_INPUTS) for name in table.changes):
-        return False
     published, _ = load()
     expected = published.pod_digests.get(table.stage)
     return all(hash_pods(identity) == expected for identity in table.identities.values())
