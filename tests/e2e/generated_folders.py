@@ -1,6 +1,7 @@
 """Small experiments with workloads and the policies of up to three namespaces.
 
-The layouts and the policies take turns, so that every seed has all of them. The seed chooses the rest.
+The layouts, the policies and the manifests that name no namespace take turns, so that every seed has all of them.
+The seed chooses the rest.
 """
 
 import itertools
@@ -15,6 +16,11 @@ KINDS = {
     "Job": "batch/v1",
     "CronJob": "batch/v1",
 }
+POLICY_API = "admissionregistration.k8s.io/v1"
+POLICY_KINDS = [f"{verb}AdmissionPolicy{suffix}" for verb in ("Validating", "Mutating") for suffix in ("", "Binding")]
+CLUSTER_KINDS = ("Namespace", "PriorityClass", *POLICY_KINDS)
+OWNER = {"owner": "platform"}
+"""The label that a policy demands of each Namespace and ResourceQuota. Those of the lab lack it."""
 MOST_CPU_MILLI = 100
 """No container requests more, even after defaulting."""
 LAYOUTS = (
@@ -35,9 +41,11 @@ class Folder:
     objects: list
     workloads: list
     has_default_quota: bool
+    namespace: str | None
+    """That of cases.toml. Without one, the plain cluster has a namespace with the folder's name in place of `lab`."""
 
     def get_namespace(self, obj):
-        return obj["metadata"].get("namespace", self.name)
+        return obj["metadata"].get("namespace", self.namespace or self.name)
 
     def list_namespaces(self, *kinds):
         """Return the namespaces that have one of these kinds, or by default anything."""
@@ -66,6 +74,34 @@ def build_object(api_version, kind, name, namespace=None, **fields):
     if namespace:
         metadata["namespace"] = namespace
     return {"apiVersion": api_version, "kind": kind, "metadata": metadata, **fields}
+
+
+def add_labels(obj, labels):
+    obj["metadata"]["labels"] = obj["metadata"].get("labels", {}) | labels
+    return obj
+
+
+def omit_namespace(objects, namespace):
+    """Leave a namespace to the installer, as many charts do."""
+    for obj in objects:
+        if obj["metadata"].get("namespace") == namespace:
+            del obj["metadata"]["namespace"]
+
+
+def build_validation(name, resources, validation, operations=("CREATE", "UPDATE"), **selectors):
+    """Return a ValidatingAdmissionPolicy, and the binding that makes it deny."""
+    rule = {"apiGroups": ["*"], "apiVersions": ["v1"], "operations": list(operations), "resources": list(resources)}
+    policy = {"matchConstraints": {"resourceRules": [rule]}, "validations": [validation]}
+    binding = {"policyName": name, "validationActions": ["Deny"], "matchResources": selectors}
+    return [
+        build_object(POLICY_API, "ValidatingAdmissionPolicy", name, spec=policy),
+        build_object(POLICY_API, "ValidatingAdmissionPolicyBinding", name, spec=binding),
+    ]
+
+
+def demand_label(name, resources, key, **selectors):
+    validation = {"expression": f"object.metadata.?labels.{key}.hasValue()"}
+    return build_validation(name, resources, validation, **selectors)
 
 
 def choose_resources(rng, style):
@@ -121,6 +157,8 @@ class Theme:
     kind: str = ""
     """The kind of the first workload, if it matters."""
     replicas: int = 1
+    demands_labels: bool = False
+    """Whether admission policies demand labels, which the first workload and the lab's own objects lack."""
 
 
 def list_themes(rng, priority_class):
@@ -138,7 +176,7 @@ def list_themes(rng, priority_class):
         Theme(("both", "none"), limits={"type": "Container", "max": {"memory": "44Mi"}}),
         Theme(("none", "guaranteed"), quota={"hard": {"requests.cpu": "1"}}),
         Theme((style, style), quota={"hard": {"pods": "0"}, "scopeSelector": {"matchExpressions": [scope]}}),
-        Theme((style,), limits=burstable),
+        Theme((style, style), limits=burstable, kind=rng.choice(list(KINDS)[1:]), demands_labels=True),
         Theme(("memory", "requests"), quota={"hard": {"requests.memory": f"{rng.randint(48, 90)}Mi"}}),
         Theme((style, style), quota={"hard": {"pods": "2"}}, kind="Deployment", replicas=2),
         Theme((style,), quota={"hard": {"count/deployments.apps": "0"}}, kind="Deployment"),
@@ -150,8 +188,29 @@ def build_policies(theme, name, namespace):
     if theme.limits:
         policies.append(build_object("v1", "LimitRange", f"{name}-limits", namespace, spec={"limits": [theme.limits]}))
     if theme.quota:
-        policies.append(build_object("v1", "ResourceQuota", f"{name}-quota", namespace, spec=theme.quota))
+        quota = build_object("v1", "ResourceQuota", f"{name}-quota", namespace, spec=theme.quota)
+        policies.append(add_labels(quota, OWNER))
     return policies
+
+
+def demand_labels(name, workload):
+    """Return policies that deny one workload, and each Namespace and ResourceQuota without an owner."""
+    add_labels(workload, {"audit": name})
+    selector = {"matchLabels": {"audit": name}}
+    return [
+        *demand_label(f"{name}-team", [f"{workload['kind'].lower()}s"], "team", objectSelector=selector),
+        *demand_label(f"{name}-owner", ["namespaces", "resourcequotas"], "owner"),
+    ]
+
+
+def leave_to_installer(number, workloads, objects):
+    """Remove one namespace from the workloads, the objects, both or neither. Return it for cases.toml."""
+    omitting = [[], workloads, objects, workloads[::-1] + objects][number % 4]
+    named = [obj["metadata"]["namespace"] for obj in omitting if "namespace" in obj["metadata"]]
+    if not named:
+        return None
+    omit_namespace(omitting, named[0])
+    return named[0]
 
 
 def deal(rng, choices):
@@ -187,10 +246,13 @@ def build_folder(rng, number, kinds, extras):
         workloads.append(build_workload(kind, f"{name}-{next(words)}", namespaces.get(letter), spec))
     if theme.replicas > 1:
         workloads[0]["spec"]["replicas"] = theme.replicas
+    if theme.demands_labels:
+        objects += demand_labels(name, workloads[0])
+    namespace = leave_to_installer(number, workloads, objects)
 
     meets_quota = theme.quota is not None and with_policies[0] == with_workloads[0]
     is_last_third = number % 30 >= 20
-    return Folder(name, objects, workloads, has_default_quota=not (meets_quota and is_last_third))
+    return Folder(name, objects, workloads, has_default_quota=not (meets_quota and is_last_third), namespace=namespace)
 
 
 def generate(seed, count):

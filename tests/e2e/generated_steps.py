@@ -3,7 +3,15 @@
 import random
 from dataclasses import dataclass
 
-from tests.e2e.generated_folders import KINDS, build_object, build_workload, get_name, get_pod_spec
+from tests.e2e.generated_folders import (
+    KINDS,
+    POLICY_API,
+    build_object,
+    build_workload,
+    get_name,
+    get_pod_spec,
+    omit_namespace,
+)
 
 ENDING = "once"
 """The name of a second container that ends after a second, and is not restarted."""
@@ -21,7 +29,8 @@ LEVELS = {
     "baseline": {"enforce": "baseline"},
     "restricted": {"enforce": "restricted", "enforce-version": "latest"},
 }
-POLICY_API = "admissionregistration.k8s.io/v1"
+INSTALLED_IN = ("baseline", None, "guarded", "restricted", "enlarged")
+"""The namespace of cases.toml in each folder. Without one, every manifest names its own."""
 ON_POD_CREATION = {
     "resourceRules": [{"apiGroups": [""], "apiVersions": ["v1"], "operations": ["CREATE"], "resources": ["pods"]}]
 }
@@ -45,6 +54,10 @@ class StepsFolder:
     early: list
     late: list
     victim: str
+    namespace: str | None
+
+    def get_namespace(self, obj):
+        return obj["metadata"].get("namespace", self.namespace)
 
 
 def build_spec(container=(), **spec):
@@ -55,15 +68,15 @@ def list_roles(rng, number):
     """Return the namespace and the pod of each early workload. The victim is the first."""
     small = {"resources": {"requests": {"memory": f"{rng.randint(32, 64)}Mi"}}}
     violations = [
-        ("restricted", build_spec(small)),
         ("baseline", build_spec(small, hostNetwork=True)),
+        ("restricted", build_spec(small)),
         ("baseline", build_spec({"ports": [{"containerPort": 80, "hostPort": 8080}]})),
         ("restricted", build_spec({"securityContext": RESTRICTED | {"capabilities": {}}})),
         ("baseline", build_spec(volumes=[{"name": "logs", "hostPath": {"path": "/var/log"}}])),
     ]
     too_large = rng.choice([{"memory": "2Gi"}, {"cpu": "3"}])
     return {
-        "victim": (None, build_spec()),
+        "victim": ("baseline", build_spec()),
         "plain": ("kube-system", build_spec(small)),
         "modest": ("baseline", build_spec(small)),
         "locked": ("restricted", build_spec(small | {"securityContext": RESTRICTED})),
@@ -75,7 +88,7 @@ def list_roles(rng, number):
 def refer_to_objects(rng, workload):
     """Return a ServiceAccount, a ConfigMap and a Secret in a workload's namespace, without which its pod cannot run."""
     name = f"for-{get_name(workload)}"
-    namespace = workload["metadata"].get("namespace")
+    namespace = workload["metadata"]["namespace"]
     spec = get_pod_spec(workload)
     app = spec["containers"][0]
     spec["serviceAccountName"] = name
@@ -162,7 +175,13 @@ def build_folder(rng, number):
         build_workload(rng.choice(others), f"{name}-newcomer", f"{name}-open", build_spec()),
     ]
     tiers, policies, selected = build_tiers(rng, name)
-    return StepsFolder(name, namespaces + tiers, objects + policies, early + selected, late, victim=f"{name}-victim")
+    early += selected
+    suffix = INSTALLED_IN[number % len(INSTALLED_IN)]
+    installed_in = f"{name}-{suffix}" if suffix else None
+    if installed_in:
+        # One workload and some objects still name it, as in a chart that is only partly templated.
+        omit_namespace([obj for obj in early + late if obj is not modest] + objects[::2], installed_in)
+    return StepsFolder(name, namespaces + tiers, objects + policies, early, late, get_name(victim), installed_in)
 
 
 def generate(seed, count):

@@ -3,11 +3,24 @@
 import copy
 import json
 import re
+import time
 from dataclasses import dataclass, field
 from pathlib import PurePosixPath
 
 from lab.nodes.host import Command, Deadline, wait_until
-from tests.e2e.generated_folders import KINDS, MOST_CPU_MILLI, build_object, count_replicas, get_name, get_pod_spec
+from lab.stages.common.collecting.context import POLICY_S
+from tests.e2e.generated_folders import (
+    CLUSTER_KINDS,
+    KINDS,
+    MOST_CPU_MILLI,
+    OWNER,
+    POLICY_KINDS,
+    add_labels,
+    build_object,
+    count_replicas,
+    get_name,
+    get_pod_spec,
+)
 from tests.kubernetes.conftest import PATIENCE_S
 from tests.kubernetes.kept import IMAGE
 
@@ -62,8 +75,15 @@ def create(cluster, objects, *flags, check=True):
     return cluster.kubectl.call("create", "-f", "-", *flags, stdin=manifest, check=check)
 
 
+def delete(cluster, objects, *flags, check=True):
+    manifest = json.dumps({"apiVersion": "v1", "kind": "List", "items": objects})
+    return cluster.kubectl.call("delete", "-f", "-", *flags, stdin=manifest, check=check, timeout_s=120)
+
+
 def place(obj, folder):
-    """Do what `kubectl --namespace` does."""
+    """Do what `helm install --namespace` does."""
+    if obj["kind"] in CLUSTER_KINDS:
+        return obj
     return obj | {"metadata": obj["metadata"] | {"namespace": folder.get_namespace(obj)}}
 
 
@@ -84,16 +104,27 @@ def wait_for_quotas(cluster):
     wait_for("the status of the quotas", list_pending)
 
 
-def create_surroundings(cluster, folders):
-    namespaces = set().union(*(folder.list_namespaces() for folder in folders))
-    create(cluster, [build_object("v1", "Namespace", name) for name in sorted(namespaces)])
-    create(cluster, [place(obj, folder) for folder in folders for obj in folder.objects])
+def install(cluster, objects):
+    """Create what surrounds the workloads, Namespaces first, and wait until it takes effect."""
+    written = {get_name(obj): obj for obj in objects if obj["kind"] == "Namespace"}
+    others = [obj for obj in objects if obj["kind"] != "Namespace"]
+    create(cluster, [*written.values(), *others])
+    created = time.monotonic()
 
     def list_pending():
-        return namespaces - {obj["metadata"]["namespace"] for obj in list_objects(cluster, "serviceaccounts")}
+        return written.keys() - {obj["metadata"]["namespace"] for obj in list_objects(cluster, "serviceaccounts")}
 
     wait_for("the ServiceAccounts", list_pending)
     wait_for_quotas(cluster)
+    if any(obj["kind"] in POLICY_KINDS for obj in others):
+        # No status says when the API server has loaded a policy.
+        time.sleep(max(0, created + POLICY_S - time.monotonic()))
+
+
+def create_surroundings(cluster, folders):
+    names = set().union(*(folder.list_namespaces() for folder in folders))
+    namespaces = [build_object("v1", "Namespace", name) for name in sorted(names)]
+    install(cluster, namespaces + [place(obj, folder) for folder in folders for obj in folder.objects])
 
 
 def select_named(objects, name):
@@ -102,7 +133,7 @@ def select_named(objects, name):
 
 
 def find_reason(message):
-    return re.search(r"is (?:forbidden|invalid): (.*)", message)[1]
+    return re.search(r"is (?:forbidden|invalid): (?:: )?(.*)", message)[1]
 
 
 def submit(cluster, workloads):
@@ -114,7 +145,7 @@ def submit(cluster, workloads):
         if lines := [line for line in errors if f'"{name}"' in line]:
             rejections[name] = find_reason(lines[0])
         elif workload["kind"] == "CronJob":
-            namespace = workload["metadata"].get("namespace", "default")
+            namespace = workload["metadata"]["namespace"]
             cluster.kubectl.call("create", "job", name, f"--from=cronjob/{name}", "-n", namespace)
 
     def list_pending():
@@ -229,7 +260,8 @@ def ask_default_quota(cluster, folders, outcomes):
     for folder in folders:
         if folder.has_default_quota:
             namespaces |= folder.list_namespaces(*KINDS) - folder.list_namespaces("ResourceQuota")
-    create(cluster, [build_object("v1", "ResourceQuota", "default", name, spec=NO_BEST_EFFORT) for name in namespaces])
+    quotas = [build_object("v1", "ResourceQuota", "default", name, spec=NO_BEST_EFFORT) for name in namespaces]
+    create(cluster, [add_labels(quota, OWNER) for quota in quotas])
     wait_for_quotas(cluster)
     for name, outcome in outcomes.items():
         if outcome.pod and outcome.pod["metadata"]["namespace"] in namespaces:

@@ -2,19 +2,19 @@
 
 import copy
 import json
-import time
 from dataclasses import dataclass
 
 from lab.kubernetes.contract import KUBELET_URL, PROJECT_FOLDER
 from lab.nodes.host import Command
-from lab.stages.common.collecting.context import POLICY_S
 from lab.workloads.steps.hog import READ_SUMMARY
 from tests.e2e.generated_folders import KINDS, get_name, get_pod_spec
 from tests.e2e.generated_steps import TARGET_MIB, VICTIM_MIB
 from tests.e2e.plain_cluster import (
     SLEEP,
-    create,
+    delete,
+    install,
     list_objects,
+    place,
     select_named,
     submit,
     wait_for,
@@ -57,10 +57,10 @@ def find_unschedulable(pod):
     return next((item["message"] for item in conditions if item.get("reason") == "Unschedulable"), "")
 
 
-def start(cluster, workloads, victim):
+def start(cluster, folder, workloads):
     """Return the fate of each workload, once its pod is ready or has no place."""
-    replaced = [replace_program(workload, HOLD if get_name(workload) == victim else SLEEP) for workload in workloads]
-    rejections = submit(cluster, replaced)
+    replaced = [replace_program(obj, HOLD if get_name(obj) == folder.victim else SLEEP) for obj in workloads]
+    rejections = submit(cluster, [place(workload, folder) for workload in replaced])
 
     def list_pending():
         listed = list_objects(cluster, "pods")
@@ -93,15 +93,9 @@ def list_evictions(cluster, folder):
 def collect_fates(cluster, folder):
     """Return the fate of each workload by name, and leave no pod and no pressure behind."""
     wait_for("the end of an earlier shortage", lambda: has_taint(cluster))
-    create(cluster, folder.namespaces + folder.objects)
-    names = {get_name(namespace) for namespace in folder.namespaces}
-    wait_for(
-        "the ServiceAccounts",
-        lambda: names - {account["metadata"]["namespace"] for account in list_objects(cluster, "serviceaccounts")},
-    )
-    # No status says when the API server has loaded a policy.
-    time.sleep(POLICY_S)
-    fates = start(cluster, folder.early, folder.victim)
+    surroundings = [place(obj, folder) for obj in folder.objects + folder.namespaces]
+    install(cluster, surroundings)
+    fates = start(cluster, folder, folder.early)
 
     def list_unknown_usage():
         usage = {pod: size or 0 for pod, size in read_summary(cluster)["pods"].items() if folder.name in pod}
@@ -113,7 +107,7 @@ def collect_fates(cluster, folder):
     unit = "systemd-run", "--collect", "--unit=plain-hog"
     cluster.node.host.run(Command(argv=(*unit, "python3", "-c", HOG, str(excess))))
     wait_for("an eviction and the taint", lambda: not (list_evictions(cluster, folder) and has_taint(cluster)))
-    fates |= start(cluster, folder.late, folder.victim)
+    fates |= start(cluster, folder, folder.late)
     for name, fate in fates.items():
         fate.is_evicted = bool(select_named(list_evictions(cluster, folder), name))
 
@@ -121,6 +115,5 @@ def collect_fates(cluster, folder):
     cluster.node.host.run(Command(argv=("systemctl", "stop", "plain-hog")))
     wait_for_deletion(cluster)
     # The lab must create all of these itself.
-    everything = {"apiVersion": "v1", "kind": "List", "items": folder.objects + folder.namespaces}
-    cluster.kubectl.call("delete", "-f", "-", stdin=json.dumps(everything), timeout_s=120)
+    delete(cluster, surroundings)
     return fates

@@ -14,8 +14,8 @@ import yaml
 from lab.core.model import Judgement, Verdict
 from lab.experiment.loading import read_experiment
 from lab.runner.validation import validate_settings
-from tests.e2e.generated_folders import KINDS, Folder, generate, get_name, get_pod_spec
-from tests.e2e.oracles import SEED, build_plan, delete_policies, format_claim, measure, start_cluster
+from tests.e2e.generated_folders import KINDS, Folder, count_replicas, generate, get_name, get_pod_spec
+from tests.e2e.oracles import SEED, build_plan, delete_policies, format_claim, format_namespace, measure, start_cluster
 from tests.e2e.plain_cluster import collect_outcomes
 
 pytestmark = [pytest.mark.scenario, pytest.mark.ci]
@@ -31,7 +31,8 @@ REQUIRED_CASES = {
     *("init", "sidecar", "priority"),
     *("1 namespaces", "2 namespaces", "3 namespaces"),
     *("LimitRange here", "LimitRange elsewhere", "ResourceQuota here", "ResourceQuota elsewhere"),
-    "without the default quota",
+    *("without the default quota", "beside a policy on Namespaces", "a quota on workloads"),
+    *("all namespaces named", "no namespace named", "workload placed", "policy placed", "placed beside a policy"),
 }
 
 
@@ -55,7 +56,17 @@ class Comparison:
             return "rejected" if reason and reason in self.judgement.reason else "different"
         if self.judgement.verdict is Verdict.HELD and self.expected is not None:
             return "equal"
-        return "declared" if self.judgement.warning else "different"
+        return "declared" if self.judgement.warning and self.meets_stand_in else "different"
+
+    @property
+    def meets_stand_in(self):
+        """Whether the lab charges a quota for fewer replicas than the plain cluster, or adds the article's to it."""
+        namespace = self.folder.get_namespace(self.workload)
+        if namespace not in self.folder.list_namespaces("ResourceQuota"):
+            return False
+        neighbours = [other for other in self.folder.workloads if self.folder.get_namespace(other) == namespace]
+        has_replicas = any(count_replicas(other) > 1 for other in neighbours)
+        return has_replicas or (self.stage == "quota" and self.folder.has_default_quota)
 
     def format_claim(self, name):
         expected = self.expression if self.expected is None else repr(self.expected)
@@ -77,7 +88,22 @@ class Comparison:
             for namespace in self.folder.list_namespaces(kind):
                 place = "here" if namespace == self.folder.get_namespace(self.workload) else "elsewhere"
                 cases.add(f"{kind} {place}")
-        return cases
+        if self.stage == "quota" and any(get_name(obj).endswith("-owner") for obj in self.folder.objects):
+            cases.add("beside a policy on Namespaces")
+        if "count/deployments.apps" in self.rejection:
+            cases.add("a quota on workloads")
+        return cases | self.list_placements(cases)
+
+    def list_placements(self, cases):
+        """Name how the workload and its policies have come to their namespaces."""
+        is_named = "namespace" in self.workload["metadata"]
+        if not self.folder.namespace:
+            return {"all namespaces named" if is_named else "no namespace named"}
+        is_here = not cases.isdisjoint(["LimitRange here", "ResourceQuota here"])
+        if not is_named:
+            return {"workload placed" if is_here else "placed beside a policy"}
+        is_beside_placed = is_here and self.folder.get_namespace(self.workload) == self.folder.namespace
+        return {"policy placed"} if is_beside_placed else set()
 
 
 def list_comparisons(folder, workloads, outcomes):
@@ -101,7 +127,7 @@ def write_folder(path, folder, comparisons):
             settings.append("default_quota = false")
     claims = [comparison.format_claim(name) for name, comparison in comparisons.items()]
     (path / "manifests").mkdir(parents=True, exist_ok=True)
-    (path / "manifests/cases.toml").write_text("\n".join(settings))
+    (path / "manifests/cases.toml").write_text(format_namespace(folder.namespace) + "\n".join(settings))
     (path / "manifests/objects.yaml").write_text(yaml.safe_dump_all(folder.objects + folder.workloads))
     (path / "CLAIM.md").write_text("\n".join(claims))
 
@@ -164,8 +190,8 @@ def test_the_folders_reach_every_case(compare, folders):
     print(results)
     reached = set().union(*(comparison.list_cases() for comparison in compared if comparison.result == "equal"))
     assert REQUIRED_CASES - reached == set()
-    assert {comparison.stage for comparison in compared if comparison.result == "rejected"} == set(STAGES)
-    # A warning beside every verdict would declare any difference.
-    warned = [comparison for comparison in compared if comparison.judgement.warning]
+    rejected = [comparison for comparison in compared if comparison.result == "rejected"]
+    for cause in ("ValidatingAdmissionPolicy", "maximum memory"):
+        assert {comparison.stage for comparison in rejected if cause in comparison.rejection} == set(STAGES)
     assert results["declared"] > 0
-    assert len(warned) < 0.2 * len(compared)
+    assert sum(comparison.meets_stand_in for comparison in compared) < 0.2 * len(compared)

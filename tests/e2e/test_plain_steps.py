@@ -1,26 +1,31 @@
-"""The steps stage against an outside oracle: the same workloads and the same shortage under plain kubectl.
+"""The steps stage against an outside oracle: the same workloads, policies and shortage under plain kubectl.
 
 What happens to each pod there becomes a claim, which the lab judges on the same node. LAB_TEST_SEED selects other
 folders.
 """
 
+import json
 import re
 
 import pytest
 import yaml
 
-from lab.core.model import Verdict
+from lab.core.model import UsageError, Verdict
 from lab.experiment.loading import read_experiment
 from lab.runner.validation import validate_settings
-from tests.e2e.generated_folders import get_name, get_pod_spec
+from tests.e2e import generated_releases
+from tests.e2e.generated_folders import KINDS, get_name, get_pod_spec
+from tests.e2e.generated_releases import DESCRIBE_POD
 from tests.e2e.generated_steps import ENDING, KUBELET, TARGET_MIB, VICTIM_MIB, generate
-from tests.e2e.oracles import SEED, build_plan, format_claim, measure, start_cluster
+from tests.e2e.oracles import SEED, build_plan, format_claim, format_namespace, measure, start_cluster
+from tests.e2e.plain_releases import collect_answers
 from tests.e2e.plain_steps import collect_fates
 
 pytestmark = [pytest.mark.scenario, pytest.mark.ci]
 
 FOLDERS = generate(SEED, 5)
-IN_CI = FOLDERS[:2]
+RELEASES = generated_releases.generate(SEED, 6)
+IN_CI = [FOLDERS[0], *RELEASES[:2]]
 PLAN = build_plan("steps")
 CAUSE = re.compile(r'violates PodSecurity "\w+|ValidatingAdmissionPolicy|Insufficient \w+')
 
@@ -41,7 +46,15 @@ def list_claims(folder, fates):
     return claims
 
 
-def write_folder(path, folder, claims):
+def write_folder(path, namespace, settings, objects, claims):
+    (path / "manifests").mkdir(parents=True)
+    (path / "manifests/cases.toml").write_text(format_namespace(namespace) + settings + format_kubelet())
+    (path / "manifests/objects.yaml").write_text(yaml.safe_dump_all(objects))
+    (path / "CLAIM.md").write_text("\n".join(claims))
+    return path
+
+
+def write_shortage(path, folder, claims):
     steps = [
         f'{{ name = "start", apply = {[get_name(workload) for workload in folder.early]} }}',
         f'{{ name = "shortage", press = {{ available = "{TARGET_MIB}Mi", once = true }}, until = "20 s" }}',
@@ -54,10 +67,45 @@ def write_folder(path, folder, claims):
         if len(get_pod_spec(workload)["containers"]) > 1:
             settings += f"cases.{get_name(workload)}.load.{ENDING}.lives_s = 1\n"
     objects = folder.namespaces + folder.objects + folder.early + folder.late
-    (path / "manifests").mkdir()
-    (path / "manifests/cases.toml").write_text(settings + format_kubelet())
-    (path / "manifests/objects.yaml").write_text(yaml.safe_dump_all(objects))
-    (path / "CLAIM.md").write_text("\n".join(format_claim(name, "steps", text) for name, (text, _) in claims.items()))
+    texts = [format_claim(name, "steps", text) for name, (text, _) in claims.items()]
+    return write_folder(path, folder.namespace, settings, objects, texts)
+
+
+def list_steps(release, answers):
+    """Return each step as a table of TOML, and by ID the expressions that say what the plain cluster has answered."""
+    steps = []
+    claims = {}
+    for name, reason in answers.rejections.items():
+        steps.append(f'{{ name = "{name}", apply = ["{name}"] }}')
+        claims[f"{name}-refused"] = f"steps['{name}'].answer == 'refused' and {reason!r} in steps['{name}'].message"
+    steps.append(f'{{ name = "start", apply = {answers.admitted} }}')
+    claims["start-accepted"] = "steps.start.answer == 'accepted'"
+    claims["start-pods"] = f"sorted([pod for pod in steps.start.pods]) == {sorted(answers.admitted)}"
+    for name, output in answers.outputs.items():
+        steps.append(f'{{ name = "{name}", exec = {{ pod = "{name}", command = {json.dumps(DESCRIBE_POD)} }} }}')
+        claims[f"{name}-inside"] = f"steps['{name}'].output == {output!r}"
+    steps.append(f'{{ name = "end", delete = {[get_name(workload) for workload in release.deleted]} }}')
+    claims["end-refused"] = f"steps.end.answer == 'refused' and {answers.deletion!r} in steps.end.message"
+    claims["end-pods"] = f"sorted([pod for pod in steps.end.pods]) == {sorted(answers.remaining)}"
+    return steps, claims
+
+
+def write_release(path, release, answers):
+    """Return the folder and its expressions. An earlier stage leaves the policies in force when the steps begin."""
+    steps, claims = list_steps(release, answers)
+    settings = f"steps = [{', '.join(steps)}]\n"
+    texts = [format_claim(name, "steps", text) for name, text in claims.items()]
+    if "quota" in release.stages:
+        name = get_name(release.deleted[0])
+        settings += f'stages.quota = {{ pods = ["{name}"], default_quota = false }}\nstages.steps = {{}}\n'
+        claims["earlier-stage"] = f"(pods['{name}'].answer == 'admitted') == {name in answers.admitted}"
+        texts.append(format_claim("earlier-stage", "quota", claims["earlier-stage"]))
+    objects = [*release.objects, *release.workloads, release.rogue]
+    return write_folder(path, release.namespace, settings, objects, texts), claims
+
+
+def list_cases(folders):
+    return [pytest.param(item, id=item.name, marks=() if item in IN_CI else pytest.mark.e2e) for item in folders]
 
 
 def format_kubelet():
@@ -66,19 +114,59 @@ def format_kubelet():
 
 @pytest.fixture(scope="module")
 def cluster(load_lab, tmp_path_factory):
-    with start_cluster(load_lab, tmp_path_factory.mktemp("empty"), KUBELET) as started:
+    with start_cluster(load_lab, tmp_path_factory.mktemp("empty"), KUBELET, user_access=True) as started:
         yield started
 
 
-@pytest.mark.parametrize(
-    "folder",
-    [pytest.param(folder, id=folder.name, marks=() if folder in IN_CI else pytest.mark.e2e) for folder in FOLDERS],
-)
+@pytest.mark.parametrize("release", list_cases(RELEASES))
+def test_each_answer_is_that_of_a_plain_cluster_after_helm_install(cluster, load_lab, release, tmp_path):
+    answers = collect_answers(cluster, release)
+    path, claims = write_release(tmp_path, release, answers)
+    plan = build_plan(*release.stages)
+    lab = load_lab(read_experiment(path))
+    validate_settings(plan, lab)
+
+    judgements = measure(plan, lab, cluster)
+
+    faults = [f"{claims[name]}: {item.reason}" for name, item in judgements.items() if item.verdict is not Verdict.HELD]
+    assert not faults, "\n".join([f"LAB_TEST_SEED={SEED}: {path}", *faults])
+    assert judgements.keys() == claims.keys()
+    # Each policy has decided what it is for.
+    for name, reason in answers.rejections.items():
+        assert f"'{release.name}-{release.denials[name]}'" in reason
+        if release.denials[name] == "report":
+            assert re.search(r"owner (apps|batch)/v1 \w+ true, user system:serviceaccount:kube-system:", reason)
+    assert answers.rejections.keys() == release.denials.keys()
+    assert answers.remaining == [f"{release.name}-tenant", f"{release.name}-protected"]
+    for workload in release.entered:
+        expected = f"namespace={release.get_namespace(workload)} token=yes network=eth0,lo,"
+        assert answers.outputs[get_name(workload)].startswith(expected)
+    if release.namespace:
+        settings = path / "manifests/cases.toml"
+        settings.write_text(settings.read_text().removeprefix(format_namespace(release.namespace)))
+        with pytest.raises(UsageError, match='namespace = "') as refusal:
+            validate_settings(plan, load_lab(read_experiment(path)))
+        assert f"{release.name}-shop" in str(refusal.value)
+
+
+def test_the_releases_in_ci_reach_every_kind_with_and_without_the_key():
+    releases = [release for release in RELEASES if release in IN_CI]
+    reached = {
+        (release.denials.get(get_name(workload)), workload["kind"])
+        for release in releases
+        for workload in release.workloads
+    }
+    assert {(policy, kind) for policy in ("team", "report") for kind in KINDS if kind != "Pod"} <= reached
+    assert {bool(release.namespace) for release in releases} == {True, False}
+    for release in releases:
+        assert {"namespace" in workload["metadata"] for workload in release.entered} == {True, False}
+
+
+@pytest.mark.parametrize("folder", list_cases(FOLDERS))
 def test_each_pod_is_admitted_scheduled_and_evicted_as_in_a_plain_cluster(cluster, load_lab, folder, tmp_path):
     fates = collect_fates(cluster, folder)
     claims = list_claims(folder, fates)
-    write_folder(tmp_path, folder, claims)
-    lab = load_lab(read_experiment(tmp_path))
+    lab = load_lab(read_experiment(write_shortage(tmp_path, folder, claims)))
     validate_settings(PLAN, lab)
 
     judgements = measure(PLAN, lab, cluster)
