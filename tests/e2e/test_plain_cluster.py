@@ -21,7 +21,7 @@ from tests.e2e.plain_cluster import collect_outcomes
 pytestmark = [pytest.mark.scenario, pytest.mark.ci]
 
 FOLDERS = generate(SEED, 30)
-IN_CI = [FOLDERS[number] for number in (11, 12, 24, 3, 15, 5, 17, 7, 19, 20, 10)]
+IN_CI = [FOLDERS[number] for number in (11, 12, 24, 3, 15, 5, 17, 29, 19, 20, 10)]
 """One folder for each theme, in the order of the themes. They also have every layout."""
 STAGES = ("class", "kernel", "quota")
 PLAN = build_plan(*STAGES)
