@@ -97,13 +97,13 @@ AREAS = {
         ["tests/workloads/pod_history", "tests/workloads/steps"],
     ),
     "absences": (
-        {"lab.claims.named_pods": ["*"], "lab.workloads.steps.absences": ["*"]},
+        {"lab.claims.named_pods": ["*"], "lab.claims.absent_pods": ["*"], "lab.workloads.steps.absences": ["*"]},
         ["tests/claims/test_named_pods.py"],
     ),
     "caveats": (
         {
             "lab.claims.caveats": ["*"],
-            "lab.claims.reads": ["*"],
+            "lab.claims.walk": ["*"],
             "lab.claims.step_reads": ["*"],
             "lab.experiment.substitution.edited": ["*"],
             "lab.experiment.substitution.records": ["*"],

@@ -10,27 +10,20 @@ from __future__ import annotations
 
 import ast
 import functools
-import math
 import operator
 import statistics
-from collections.abc import Callable, Collection, Iterator, Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import Any
 
 import simpleeval
 
 from lab.claims import hidden, operands
-from lab.claims.api_objects import ApiObject
 from lab.claims.hidden import Hidden, HiddenList, HiddenText, Truth, Undecided
 from lab.claims.operands import OperandError, abbreviate
+from lab.claims.view_records import Trace, Unexplained, ViewRecord, unwrap
 from lab.core.formatting import MIB
-from lab.core.model import GATED_COMPONENTS, PRIMARY_COMPONENTS, Cell, Extended, Missing
-from lab.core.partial_text import UNKNOWN_KEYS, PartialList, PartialText, TextReader, UnknownPart
-
-Doubts = Mapping[ast.AST, Collection[str]]
-"""The comparisons that are undecided if an operand has one of these texts."""
-ANY_TEXT = "CONTAINER"
-"""In :data:`Doubts`, it stands for whichever name of a container is compared."""
+from lab.core.model import GATED_COMPONENTS, PRIMARY_COMPONENTS, Cell, Missing
 
 _MAX_READS = 6
 _PYTHON_ERRORS = (ArithmeticError, LookupError, RecursionError, TypeError, ValueError)
@@ -41,10 +34,6 @@ _ALLOWED_NODES = (
     ast.Subscript, ast.Constant, ast.List, ast.Tuple, ast.ListComp, ast.GeneratorExp, ast.comprehension,
 )  # fmt: skip
 _ALLOWED_NODE_SET = frozenset(_ALLOWED_NODES)
-
-
-class Unexplained(Missing):
-    """A value is missing, and its own record does not say why."""
 
 
 class ExpressionError(Exception):
@@ -99,74 +88,55 @@ class Result:
 
     value: Any
     reason: str = ""
-    reads: Mapping[str, Any]
+    trace: Trace
     lacks_cause: bool = False
     """Whether ``reason`` only names a missing value."""
 
     def format_reads(self) -> str:
         """Format the accessed values for a verdict: ``; found pods.emp.adj=1000``."""
-        if not self.reads:
+        shown = list(self.trace.shown.items())
+        if not shown:
             return ""
-        shown = list(self.reads.items())[:_MAX_READS]
-        parts = [f"{path}={abbreviate(value)}" for path, value in shown]
-        if len(self.reads) > _MAX_READS:
+        parts = [f"{path}={abbreviate(value)}" for path, value in shown[:_MAX_READS]]
+        if len(shown) > _MAX_READS:
             parts.append("…")
         return f"; found {', '.join(parts)}"
 
 
-def evaluate_condition(expression: str, cell: Cell, view: Mapping[str, Any], doubts: Doubts | None = None) -> Result:
+def evaluate_condition(expression: str, cell: Cell, view: Mapping[str, Any]) -> Result:
     """Evaluate an expression that must be true or false. A measured list, such as ``killed``, is true unless empty."""
-    result = evaluate_expression(expression, cell, view, is_condition=True, doubts=doubts)
+    result = evaluate_expression(expression, cell, view, is_condition=True)
     if result.reason:
         return result
     if (value := operands.parse_boolean(result.value)) is not None:
-        return Result(value=value, reads=result.reads)
-    is_measured_list = isinstance(result.value, _ViewRecord) and not result.value.is_mapping
+        return Result(value=value, trace=result.trace)
+    is_measured_list = isinstance(result.value, ViewRecord) and not result.value.is_mapping
     if is_measured_list:
         return evaluate_expression(f"len({expression}) > 0", cell, view)
     reason = f"{expression} is neither true nor false; write a comparison"
-    return Result(value=None, reason=reason, reads=result.reads)
+    return Result(value=None, reason=reason, trace=result.trace)
 
 
-def evaluate_expression(
-    expression: str, cell: Cell, view: Mapping[str, Any], *, is_condition: bool = False, doubts: Doubts | None = None
-) -> Result:
+def evaluate_expression(expression: str, cell: Cell, view: Mapping[str, Any], *, is_condition: bool = False) -> Result:
     """Evaluate an expression. A missing value or an error leaves it undecided."""
-    reads: dict[str, Any] = {}
-    names = _ViewRecord("", {**view, "minor": cell.minor, "version": cell.version}, reads)
-    gate = functools.partial(_read_gate, cell, reads)
+    trace = Trace()
+    names = ViewRecord((), {**view, "minor": cell.minor, "version": cell.version}, trace)
+    gate = functools.partial(_read_gate, cell, trace.shown)
     try:
-        evaluator = _build_evaluator(names, gate)
-        if doubts is not None:
-            _allow_doubts(evaluator, doubts)
-        value = evaluator.eval(expression, previously_parsed=compile_expression(expression))
+        value = _build_evaluator(names, gate).eval(expression, previously_parsed=compile_expression(expression))
         if is_condition and isinstance(value, HiddenList):
             value = operands.is_true(value)
         hidden.require_known(value)
     except Missing as error:
-        return Result(value=None, reason=str(error), reads=reads, lacks_cause=isinstance(error, Unexplained))
+        return Result(value=None, reason=str(error), trace=trace, lacks_cause=isinstance(error, Unexplained))
     except OperandError as error:
-        return Result(value=None, reason=f"{error} (in {expression})", reads=reads)
+        return Result(value=None, reason=f"{error} (in {expression})", trace=trace)
     except (simpleeval.InvalidExpression, ExpressionError, *_PYTHON_ERRORS) as error:
-        return Result(value=None, reason=f"{expression}: {type(error).__name__}: {error}", reads=reads)
-    return Result(value=value, reads=reads)
+        return Result(value=None, reason=f"{expression}: {type(error).__name__}: {error}", trace=trace)
+    return Result(value=value, trace=trace)
 
 
-def decide_from_name(test: ast.expr, variable: str, name: str) -> bool | None:
-    """Return the truth of a test if one ``variable`` is ``name``, or None if it depends on anything else."""
-
-    def read_gate(*_: Any, **__: Any) -> bool:
-        raise Missing("the feature gates are unknown")
-
-    evaluator = _build_evaluator(_ViewRecord("", {variable: operands.Text(name)}, {}), read_gate)
-    _allow_doubts(evaluator, {})
-    try:
-        return bool(operands.is_true(evaluator.eval("", previously_parsed=test)))
-    except (Missing, simpleeval.InvalidExpression, *_PYTHON_ERRORS):
-        return None
-
-
-def _build_evaluator(names: _ViewRecord, gate: Callable[..., bool]) -> Any:
+def _build_evaluator(names: ViewRecord, gate: Callable[..., bool]) -> Any:
     evaluator = simpleeval.EvalWithCompoundTypes(operators=dict(_OPERATORS), names=names)
     # Replace the functions that the constructor adds (list, tuple, dict and set).
     evaluator.functions = {**_FUNCTIONS, "gate": gate}
@@ -174,7 +144,7 @@ def _build_evaluator(names: _ViewRecord, gate: Callable[..., bool]) -> Any:
 
     def evaluate_attribute(node: ast.Attribute) -> Any:
         value = evaluator._eval(node.value)
-        if not isinstance(value, _ViewRecord):
+        if not isinstance(value, ViewRecord):
             raise TypeError(f"cannot read .{node.attr}: {abbreviate(value)} is not a record")
         return value[node.attr]
 
@@ -182,52 +152,6 @@ def _build_evaluator(names: _ViewRecord, gate: Callable[..., bool]) -> Any:
     evaluator.nodes[ast.Attribute] = evaluate_attribute
     evaluator.nodes[ast.BoolOp] = functools.partial(_evaluate_and_or, evaluator._eval)
     return evaluator
-
-
-def _allow_doubts(evaluator: Any, doubts: Doubts) -> None:
-    """Make a doubtful comparison undecided, and also a missing value, so that the rest can decide the expression."""
-    original = dict(evaluator.nodes)
-
-    def evaluate_or_leave_undecided(evaluate: Callable[[ast.expr], Any], node: ast.expr) -> Any:
-        try:
-            return evaluate(node)
-        except Missing as error:
-            return Undecided(str(error))
-
-    def evaluate_comparison(node: ast.expr) -> Any:
-        if node in doubts and _rests_on(doubts[node], node, evaluator._eval):
-            return Undecided("it compares an impossible text")
-        return original[type(node)](node)
-
-    def evaluate_comprehension(node: ast.expr) -> Any:
-        items = original[type(node)](node)
-        # `any(pod == 'wbe' for pod in evicted)` is as doubtful as `'wbe' in evicted`, even if the list is empty.
-        if not items and any(child in doubts for child in ast.walk(node)):
-            return Undecided("it looks for an impossible text")
-        return items
-
-    for kind in (ast.Compare, ast.Call):
-        evaluator.nodes[kind] = functools.partial(evaluate_or_leave_undecided, evaluate_comparison)
-    evaluator.nodes[ast.ListComp] = evaluator.nodes[ast.GeneratorExp] = evaluate_comprehension
-    evaluate_operand = functools.partial(evaluate_or_leave_undecided, evaluator._eval)
-    evaluator.nodes[ast.BoolOp] = functools.partial(_evaluate_and_or, evaluate_operand)
-
-
-def _rests_on(texts: Collection[str], comparison: ast.expr, evaluate: Callable[[ast.expr], Any]) -> bool:
-    """Return whether a comparison needs one of these texts. ``pod in ['web', 'wbe']`` does not for the pod ``web``."""
-
-    def has_text(value: Any) -> bool:
-        if isinstance(value, list):
-            return any(map(has_text, value))
-        return isinstance(value, str) and (value in texts or ANY_TEXT in texts)
-
-    children = comparison.args if isinstance(comparison, ast.Call) else ast.iter_child_nodes(comparison)
-    sides = [_unwrap(evaluate(child)) for child in children if isinstance(child, ast.expr)]
-    match comparison, sides:
-        case ast.Compare(ops=[ast.In() | ast.NotIn()]), [item, list(members)] if not has_text(item):
-            if operands.contains(item, [member for member in members if not has_text(member)]) is True:
-                return False
-    return has_text(sides)
 
 
 def _evaluate_and_or(evaluate: Callable[[ast.expr], Any], node: ast.BoolOp) -> Any:
@@ -250,143 +174,6 @@ def _combine_undecided(first: Undecided, rest: Any, *, stops_at: bool) -> Truth:
     if truth is None:
         first.refuse()
     return truth if truth == stops_at else first
-
-
-class _ViewRecord:
-    """A mapping or list in the view, with its path. Accessing a missing value raises Missing."""
-
-    __slots__ = ("_path", "_raw", "_reads", "is_mapping")
-
-    def __init__(self, path: str, raw: Any, reads: dict[str, Any]) -> None:
-        self._path = path
-        self._raw = raw
-        self._reads = reads
-        self.is_mapping = isinstance(raw, Mapping)
-
-    def __repr__(self) -> str:
-        return self._path
-
-    def _format_path(self, key: Any) -> str:
-        if isinstance(key, str) and key.isidentifier():
-            return f"{self._path}.{key}" if self._path else key
-        return f"{self._path}[{key!r}]"
-
-    def _get_child(self, key: Any) -> Any:
-        label = self._format_path(key)
-        value = self._raw[key]
-        if value is None or (isinstance(value, float) and not math.isfinite(value)):
-            # A failed measurement records its cause under "problem".
-            problem = self._raw.get("problem") if self.is_mapping else ""
-            if problem:
-                raise Missing(f"{label} was not measured: {problem}")
-            raise Unexplained(f"{label} was not measured")
-        if isinstance(value, UnknownPart):
-            raise Missing(value.explain(self._path if key == UNKNOWN_KEYS else label))
-        if type(value) is str:
-            value = TextReader().read(value)
-        if isinstance(value, PartialText):
-            return HiddenText.from_text(label, value)
-        if isinstance(value, PartialList):
-            return HiddenList(label, value)
-        if isinstance(value, ApiObject):
-            return _ApiRecord(label, value, self._reads)
-        if isinstance(value, (Mapping, list, tuple)):
-            return _ViewRecord(label, value, self._reads)
-        if not isinstance(value, (bool, int, float, str)):
-            raise ValueError(f"{label} has the type {type(value).__name__}, which a claim cannot read")
-        if key == "Ready" and value == "Unknown":
-            return operands.UnknownReadiness(value)
-        # The strings in lists are names.
-        is_text = isinstance(value, str) and (not self.is_mapping or str(key).startswith("cpuset"))
-        return operands.Text(value) if is_text else value
-
-    def has_extra(self, key: Any) -> bool:
-        """Return whether a key can be read although it is not listed."""
-        return isinstance(self._raw, Extended) and key in self._raw.extras
-
-    def has_key(self, key: Any) -> bool:
-        """A key that is absent from a mapping was not measured, so this raises Missing instead of returning False."""
-        return not self.has_extra(key) and self[key] is not None
-
-    def _get_children(self) -> dict[Any, Any]:
-        keys = self._raw if self.is_mapping else range(len(self._raw))
-        return {key: self._get_child(key) for key in keys}
-
-    def _is_listed(self, key: Any) -> bool:
-        if self.is_mapping:
-            return key in self._raw
-        return bool(-len(self._raw) <= key < len(self._raw))
-
-    def __getitem__(self, key: Any) -> Any:
-        if isinstance(key, slice):
-            return list(self)[key]
-        if not (self._is_listed(key) or self.has_extra(key)):
-            label = self._format_path(key)
-            if self.is_mapping and UNKNOWN_KEYS in self._raw:
-                raise Missing(self._raw[UNKNOWN_KEYS].explain(f"{label} was not found, and the log"))
-            if self.is_mapping and not self._raw:
-                # A pod that never ran has no containers, and the stage knows why.
-                raise Unexplained(f"{label} was not measured")
-            raise Missing(f"{label} was not measured: the record has no such value")
-        child = self._get_child(key)
-        if not isinstance(child, _ViewRecord):
-            self._reads[self._format_path(key)] = child
-        return child
-
-    def __iter__(self) -> Iterator[Any]:
-        keys = self._get_children()
-        if self.is_mapping:
-            return iter([operands.Text(key) if isinstance(key, str) else key for key in keys])
-        return iter([self[key] for key in keys])
-
-    def __len__(self) -> int:
-        count = len(self._get_children())
-        self._reads[f"len({self._path})"] = count
-        return count
-
-    def unwrap(self) -> Any:
-        """Return the plain value. Raise Missing if any nested value is missing."""
-        children = {key: _unwrap(child) for key, child in self._get_children().items()}
-        value = children if self.is_mapping else list(children.values())
-        self._reads[self._path] = value
-        return value
-
-
-class _ApiRecord(_ViewRecord):
-    """An :class:`ApiObject` in the view, whose keys can be known to be absent."""
-
-    __slots__ = ()
-
-    def has_key(self, key: Any) -> bool:
-        """Raise Missing for a key that may be mistyped."""
-        if key in self._raw:
-            return super().has_key(key)
-        self._require_possible(key)
-        self._reads[self._format_path(key)] = "absent"
-        return False
-
-    def _require_possible(self, key: Any) -> None:
-        if key not in self._raw.possible_keys:
-            available = ", ".join(sorted({*self._raw, *self._raw.possible_keys}))
-            raise Missing(f"{self._path} has no {key}, and the lab knows no such key; available: {available}")
-
-    def __getitem__(self, key: Any) -> Any:
-        if key not in self._raw:
-            self._require_possible(key)
-            raise Missing(f"{self._format_path(key)} is absent; to test for that, write {key!r} not in {self._path}")
-        return super().__getitem__(key)
-
-    def __iter__(self) -> Iterator[Any]:
-        # In a list of its keys, a mistyped one would be absent.
-        raise OperandError(f"cannot list the keys of {self._path}; write 'KEY' in {self._path}")
-
-
-def _unwrap(value: Any) -> Any:
-    if isinstance(value, _ViewRecord):
-        return value.unwrap()
-    if isinstance(value, (list, tuple)):
-        return [_unwrap(item) for item in value]
-    return value
 
 
 def _read_gate(cell: Cell, reads: dict[str, Any], name: str, default: bool, component: str | None = None) -> bool:
@@ -421,13 +208,15 @@ def _wrap_sorting(function: Callable[..., Any]) -> Callable[..., Any]:
 
 
 def _equal(left: Any, right: Any) -> Truth:
-    return operands.equal(_unwrap(left), _unwrap(right))
+    return operands.equal(unwrap(left), unwrap(right))
 
 
 def _contains(item: Any, container: Any) -> Truth:
-    if isinstance(container, _ViewRecord) and container.is_mapping:
+    if isinstance(container, ViewRecord) and container.is_mapping:
         return container.has_key(item)
-    return operands.contains(_unwrap(item), _unwrap(container))
+    if isinstance(container, ViewRecord) and isinstance(item, str):
+        return operands.contains(item, container.search(item))
+    return operands.contains(unwrap(item), unwrap(container))
 
 
 def _to_truth(value: Any) -> Truth:
@@ -493,7 +282,7 @@ _FUNCTIONS: Mapping[str, Callable[..., Any]] = {
     "mib": _mib,
 }
 _OPERATORS: Mapping[type[ast.AST], Callable[..., Any]] = {
-    ast.Add: lambda left, right: operands.add(_unwrap(left), _unwrap(right)),
+    ast.Add: lambda left, right: operands.add(unwrap(left), unwrap(right)),
     ast.Sub: _wrap_arithmetic(operator.sub),
     ast.Mult: _wrap_arithmetic(operator.mul),
     ast.Div: _wrap_arithmetic(operator.truediv),

@@ -10,11 +10,11 @@ from functools import cache
 from typing import Any
 
 from lab.claims import language
+from lab.claims.absent_pods import find_absent_pods
 from lab.claims.caveats import write_warning
 from lab.claims.language import Claim
-from lab.claims.named_pods import find_absent_victims, find_impossible_texts
-from lab.claims.reads import find_unknown_choices
-from lab.claims.unstarted import find_unstarted
+from lab.claims.named_pods import explain_impossible_texts
+from lab.claims.walk import Walk, list_words
 from lab.core.model import (
     GATED_COMPONENTS,
     JSON,
@@ -92,25 +92,27 @@ def judge(
     for claim in claims:
         if claim.stage != stage.name or not language.applies(claim, cell):
             continue
+        walk = Walk(claim, shape)
         if claim.id in later:
             judgements.append(language.judge(claim, cell, None, LATER))
-        elif errors := find_unknown_choices(claim, shape):
-            judgements.append(language.judge(claim, cell, None, _join_reasons(errors)))
+        elif walk.unknown_choices:
+            judgements.append(language.judge(claim, cell, None, _join_reasons(walk.unknown_choices)))
         else:
             judgement = language.judge(claim, cell, view, cause)
             if view is not None and judgement.verdict is not Verdict.UNKNOWN:
-                doubts, error = find_impossible_texts(claim, stage, view, measured, read_containers)
-                if error and language.judge(claim, cell, view, doubts=doubts).verdict is not judgement.verdict:
+                mentions = walk.mentions
+                error = explain_impossible_texts(
+                    claim, mentions, judgement, cell, stage, view, measured, read_containers
+                )
+                if error:
                     judgement = replace(judgement, verdict=Verdict.UNKNOWN, reason=error)
                 else:
-                    sought, others = find_absent_victims(claim, shape, read_absences)
-                    if judgement.verdict is Verdict.HELD:
-                        others += find_unstarted(claim, shape, view, read_absences)
-                    judgement = _allow_for_absences(judgement, sought, others)
+                    absent = find_absent_pods(judgement.reads, mentions, list_words(claim), view, read_absences())
+                    judgement = _allow_for_absences(judgement, *absent)
             if disturbance:
                 verdicts = {language.judge(claim, cell, other).verdict for other in other_views}
                 judgement = _allow_for(disturbance, judgement, verdicts)
-            warning = write_warning(claim, stage, pods, steps, additions)
+            warning = write_warning(walk.reads, pods, steps, additions)
             judgements.append(add_warning(judgement, warning))
     return Judged(observation=observation, view=view, problem=problem, judgements=tuple(judgements), cause=cause)
 

@@ -13,15 +13,9 @@ import yaml
 
 from lab.claims import rounding
 from lab.claims.code_blocks import CodeBlock, find_code_blocks
-from lab.claims.expressions import (
-    Doubts,
-    ExpressionError,
-    Result,
-    compile_expression,
-    evaluate_condition,
-    evaluate_expression,
-)
+from lab.claims.expressions import ExpressionError, Result, compile_expression, evaluate_condition, evaluate_expression
 from lab.core.model import Cell, Judgement, UsageError, Verdict, sha256_json
+from lab.core.reads import Read
 from lab.manifest.yaml_values import read_values
 
 _REQUIRED = ("id", "stage", "title", "when", "predict", "falsify")
@@ -146,22 +140,29 @@ def list_expressions(claim: Claim) -> list[ast.expr]:
     return [compile_expression(text) for text in texts if text]
 
 
-def judge(
-    claim: Claim, cell: Cell, view: Mapping[str, Any] | None, problem: str = "", doubts: Doubts | None = None
-) -> Judgement:
+def judge(claim: Claim, cell: Cell, view: Mapping[str, Any] | None, problem: str = "") -> Judgement:
     """Return the verdict of a claim that :func:`applies` to the cell. Missing or invalid values give UNKNOWN.
 
     ``problem`` says why the view, or a value in it, is None. The cell's ``minor`` and ``version`` shadow its names.
-    With ``doubts``, the verdict is UNKNOWN unless the other comparisons decide it.
     """
+    reads: list[Read] = []
     if view is None:
         verdict = Verdict.UNKNOWN
         reason = problem or "there is no record to judge"
     else:
-        predicted = evaluate_condition(claim.predict, cell, view, doubts)
-        falsified = evaluate_condition(claim.falsify, cell, view, doubts)
+        predicted = evaluate_condition(claim.predict, cell, view)
+        falsified = evaluate_condition(claim.falsify, cell, view)
         verdict, reason = _decide_verdict(claim, predicted, falsified, problem)
-    return Judgement(claim=claim.id, verdict=verdict, reason=reason, claim_digest=claim.digest)
+        reads = falsified.trace.list_reads()
+        if verdict is not Verdict.FALSIFIED:
+            reads += predicted.trace.list_reads()
+    distinct = tuple(dict.fromkeys(reads))
+    return Judgement(claim=claim.id, verdict=verdict, reason=reason, claim_digest=claim.digest, reads=distinct)
+
+
+def list_effect_reads(claim: Claim, cell: Cell, view: Mapping[str, Any]) -> list[Read]:
+    """Return the values from which the text of a claim's effect is computed."""
+    return evaluate_expression(claim.effect.show, cell, view).trace.list_reads() if claim.effect else []
 
 
 def evaluate_effect(claim: Claim, cell: Cell, view: Mapping[str, Any] | None) -> tuple[str, bool | None]:

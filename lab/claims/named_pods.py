@@ -1,41 +1,66 @@
-"""Tell from an attempt's record whether the pods of a claim can support its verdict."""
+"""Find the texts of a claim that no list of pods or containers can have, such as a misspelt name."""
 
 from __future__ import annotations
 
+import ast
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
-from lab.claims.expressions import Doubts
+from lab.claims import language
+from lab.claims.expressions import compile_expression
+from lab.claims.hidden import Undecided
 from lab.claims.language import Claim
-from lab.claims.reads import Mention, Read, list_mentions, list_reads
-from lab.claims.unstarted import describe_unstarted
-from lab.core.formatting import group_pairs
-from lab.core.model import AbsentPod
+from lab.claims.walk import Mention
+from lab.core.model import Cell, Judgement
+from lab.core.reads import Read
 from lab.experiment.substitution.table import NODE
 from lab.stages.common.contract import Stage
-from lab.stages.common.pod_use import Absences
-from lab.stages.common.values.declarations import Shape
 
 VICTIM_LISTS = ("evicted", "ranked", "preempted", "killed", "killed_containers")
+_UNDECIDED = "undecided"
 
 
-def find_impossible_texts(
+def explain_impossible_texts(
     claim: Claim,
+    mentions: Sequence[Mention],
+    judgement: Judgement,
+    cell: Cell,
     stage: Stage,
     view: Mapping[str, Any],
     measured: Collection[str] | None,
     read_entries: Callable[[], Collection[str]],
-) -> tuple[Doubts, str]:
-    """Return the comparisons with a pod or container that no list can have, and an error message if there is one."""
+) -> str:
+    """Return an error message if a verdict rests on a comparison with a pod or container that no list can have."""
 
     def explain(mentions: Sequence[Mention]) -> str:
         error = _explain_unknown_pods(mentions, stage, view, measured)
         return error or _explain_unknown_containers(mentions, view, measured or (), read_entries)
 
-    impossible = [mention for mention in list_mentions(claim, stage.record.describe({})) if explain([mention])]
-    doubts = group_pairs((mention.comparison, mention.text) for mention in impossible if mention.comparison)
-    return doubts, explain(impossible)
+    if impossible := [mention for mention in mentions if explain([mention])]:
+        comparisons = {mention.comparison for mention in impossible}
+        predict, falsify = (_suspend(compile_expression(text), comparisons) for text in (claim.predict, claim.falsify))
+        suspended = replace(claim, predict=predict, falsify=falsify)
+        judged = language.judge(suspended, cell, {**view, _UNDECIDED: Undecided("it has an impossible text")})
+        if judged.verdict is not judgement.verdict:
+            return explain(impossible)
+        judgement = judged
+    # A claim can also compute the name of a container.
+    searches = [read for read in judgement.reads if read.name == "killed_containers" and read.item]
+    return explain([Mention(str(read.item), is_pod=False, lists=(read,), is_container=True) for read in searches])
+
+
+def _suspend(node: ast.expr, comparisons: Collection[ast.AST | None]) -> str:
+    """Return an expression in which each condition that has one of the comparisons is neither true nor false."""
+    match node:
+        case ast.BoolOp():
+            operator = " and " if isinstance(node.op, ast.And) else " or "
+            return f"({operator.join(_suspend(operand, comparisons) for operand in node.values)})"
+        case ast.UnaryOp(op=ast.Not()):
+            return f"(not {_suspend(node.operand, comparisons)})"
+        case ast.Call(func=ast.Name(id="any" | "all" as function), args=[ast.List(elts=items)]):
+            return f"{function}([{', '.join(_suspend(item, comparisons) for item in items)}])"
+    return _UNDECIDED if any(child in comparisons for child in ast.walk(node)) else f"({ast.unparse(node)})"
 
 
 def _explain_unknown_pods(
@@ -44,7 +69,7 @@ def _explain_unknown_pods(
     """Say which pods of a claim the stage did not have, or calls otherwise. Such a name is in no list."""
     unknown = []
     for mention in mentions:
-        if mention.is_pod and measured is not None and _name_pod(mention) not in measured:
+        if mention.is_pod and measured is not None and name_pod(mention.text, mention.lists) not in measured:
             unknown.append(mention.text)
         if spelling := _find_other_spelling(mention, view):
             return f"{mention.lists[0].name} has {spelling!r}: write that in place of {mention.text!r}"
@@ -91,52 +116,13 @@ def _join_entries(entries: Iterable[str]) -> str:
     return " or ".join(map(repr, entries))
 
 
-def find_absent_victims(
-    claim: Claim, shape: Mapping[str, Shape], read_absences: Callable[[], Absences]
-) -> tuple[list[AbsentPod], list[AbsentPod]]:
-    """Return the pods that took no part in the steps whose victims a claim reads.
-
-    The first list has those that it looks for in such a list, and of which it reads nothing else. The second has
-    those that it does not name, and that have never started. If ``db`` is Pending:
-
-    * ``'db' not in steps.low.evicted`` has it in the first,
-    * ``steps.low.evicted == ['batch']`` in the second,
-    * ``'db' not in steps.low.ranked and steps.low.pods.db.phase == 'Pending'`` in neither.
-    """
-    claim = replace(claim, effect=None)
-    reads = list_reads(claim, shape)
-    if not _select_victim_lists(reads):
-        return [], []
-    absences = read_absences()
-    reads_any_pod = any(
-        read.owner in ("pod", "container") and read.pod is None and not read.is_of_listed_pod for read in reads
-    )
-    by_pod = group_pairs((_name_pod(mention), mention) for mention in list_mentions(claim, shape))
-
-    sought = []
-    for pod, mentions in by_pod.items():
-        if reads_any_pod or not all(_select_victim_lists(mention.lists) for mention in mentions):
-            continue
-        searched = [read for mention in mentions if not mention.is_exclusion for read in mention.lists]
-        steps = _list_steps(searched, absences)
-        if steps and all(pod in absences[step] for step in steps):
-            sought.append(AbsentPod(pod, f"did not run in step {' or '.join(steps)}", absences[steps[-1]][pod].reason))
-
-    others = []
-    for step in _list_steps(reads, absences)[-1:]:
-        for pod, absence in absences[step].items():
-            if absence.is_unstarted and pod not in by_pod:
-                others.append(describe_unstarted(pod, step, absence))
-    return sought, others
-
-
-def _name_pod(mention: Mention) -> str:
+def name_pod(text: str, lists: Iterable[Read]) -> str:
     """Return the ``dns`` of ``kube-system/dns`` or ``dns/main``, if that text is compared with a list of a step."""
-    lists = {read.name for read in mention.lists if read.owner == "step"}
-    if not lists:
-        return mention.text
-    parts = mention.text.split("/")
-    return parts[-2] if "killed_containers" in lists and len(parts) > 1 else parts[-1]
+    names = {read.name for read in lists if read.owner == "step"}
+    if not names:
+        return text
+    parts = text.split("/")
+    return parts[-2] if "killed_containers" in names and len(parts) > 1 else parts[-1]
 
 
 def _find_other_spelling(mention: Mention, view: Mapping[str, Any]) -> str:
@@ -144,24 +130,20 @@ def _find_other_spelling(mention: Mention, view: Mapping[str, Any]) -> str:
     listed = _list_recorded(mention, view)
     if mention.text in listed:
         return ""
-    return next((entry for entry in listed if mention.is_pod and entry.split("/")[-1] == _name_pod(mention)), "")
+    pod = name_pod(mention.text, mention.lists)
+    return next((entry for entry in listed if mention.is_pod and entry.split("/")[-1] == pod), "")
 
 
 def _list_recorded(mention: Mention, view: Mapping[str, Any]) -> list[str]:
     """Return the victims among which a claim looks for a text."""
     pods: list[str] = []
-    for read in _select_victim_lists(mention.lists):
+    for read in select_victim_lists(mention.lists):
         for name, step in view["steps"].items():
             if read.step in (None, str(name)):
                 pods += step.get(read.name) or ()
     return pods
 
 
-def _select_victim_lists(reads: Iterable[Read]) -> list[Read]:
+def select_victim_lists(reads: Iterable[Read]) -> list[Read]:
+    """Return the lists of the pods that a step has evicted, ranked, preempted or OOM-killed."""
     return [read for read in reads if read.owner == "step" and read.name in VICTIM_LISTS]
-
-
-def _list_steps(reads: Sequence[Read], absences: Absences) -> list[str]:
-    """Return the recorded steps whose victims are read, in their order."""
-    names = {read.step for read in _select_victim_lists(reads)}
-    return [step for step in absences if step in names or None in names]

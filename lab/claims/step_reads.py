@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
-from lab.claims.reads import Read
 from lab.core.model import JSON
+from lab.core.reads import Read
 from lab.experiment.schema import to_tuple
 from lab.experiment.substitution.decisions import COMMAND_VALUES
 from lab.manifest.workloads import get_mapping
@@ -44,7 +44,9 @@ def trace_read(read: Read, steps: Sequence[JSON], first_container: str | None) -
     ``delete = "web"`` depends on the ``shutdown_s`` of that pod.
     """
     status_field = read.name.replace("initContainerStatuses", "containerStatuses")
-    if value := _VALUES_BY_STATUS_FIELD.get(status_field):
+    # A field such as status.conditions.type counts as status.conditions.
+    fields = [field for field in _VALUES_BY_STATUS_FIELD if f"{status_field}.".startswith(f"{field}.")]
+    for value in map(_VALUES_BY_STATUS_FIELD.__getitem__, fields):
         owner, _, name = value.partition(".")
         return [replace(read, owner=owner, name=name)]
     if read.value not in (*COMMAND_VALUES, "step.duration_s"):

@@ -10,6 +10,8 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any
 
+from lab.core.reads import Read
+
 JSON = dict[str, Any]
 Raw = Mapping[str, str]
 """The raw output of an attempt, by file name."""
@@ -328,6 +330,8 @@ class Judgement:
     warning: str = ""
     absent_pods: tuple[AbsentPod, ...] = ()
     """The pods whose texts are a part of the ``reason``."""
+    reads: tuple[Read, ...] = field(default=(), compare=False)
+    """The measured values on which the verdict rests."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

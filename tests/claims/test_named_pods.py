@@ -56,6 +56,9 @@ def list_warned(judgement):
     ("text", "reason"),
     [
         ("'pending' not in steps.low.evicted", "Insufficient memory"),
+        ("'pending' not in steps.low.evicted and steps.low.pods.pending.qos == 'Burstable'", "Insufficient memory"),
+        ("'pending' not in steps.low.evicted and steps.low.pods.pending.reason != 'Evicted'", "Insufficient memory"),
+        ("all(pod not in steps.start.evicted for pod in steps.start.pods)", "Insufficient memory"),
         ("'dead' not in steps.low.evicted", "OOMKilled"),
         ("'big' not in steps.low.ranked", "OutOfcpu"),
         ("'late' not in steps.low.preempted", "not been created"),
@@ -79,17 +82,18 @@ def test_a_pod_that_did_not_run_has_not_survived(text, reason):
 @pytest.mark.parametrize(
     ("text", "warned"),
     [
-        ("'dns' not in steps.low.evicted", {"pending", "big"}),
-        ("'looping' not in steps.arrive.killed", {"pending", "big"}),
-        ("'dead' in steps.start.killed and 'dead' not in steps.low.killed", {"pending", "big"}),
-        ("'pending' not in steps.low.ranked and steps.low.pods.pending.phase == 'Pending'", {"big"}),
-        ("'big' in steps.arrive.rejected and 'big' not in steps.arrive.evicted", {"pending"}),
-        ("'late' not in steps.low.evicted and steps.next.pods.late.phase == 'Running'", {"pending", "big"}),
+        ("'dns' not in steps.low.evicted", set()),
+        ("'dead' in steps.start.killed and 'dead' not in steps.low.killed", set()),
+        ("'pending' not in steps.low.ranked and steps.low.pods.pending.phase == 'Pending'", set()),
+        ("'big' in steps.arrive.rejected and 'big' not in steps.arrive.evicted", set()),
+        ("'late' not in steps.low.evicted and steps.next.pods.late.phase == 'Running'", set()),
+        ("steps.low.evicted[0] == 'looping'", {"pending", "big"}),
+        ("not steps.arrive.killed and steps.arrive.pods.pending.phase == 'Pending'", {"big"}),
         ("not steps.start.evicted", {"pending"}),
         ("steps.low.pods.large.reason == 'Evicted'", set()),
     ],
 )
-def test_other_claims_are_warned_only_of_unnamed_pods_that_never_started(text, warned):
+def test_only_a_claim_about_a_whole_list_is_warned_of_other_pods_that_never_started(text, warned):
     (judgement,) = judge(text)
 
     assert judgement.verdict is Verdict.HELD
@@ -270,7 +274,6 @@ IMPOSSIBLE = [
     f"'dead/envoy' in {KILLED}",
     f"'main' not in {KILLED}",
     f"same({KILLED}, ['dead/envoy'])",
-    f"any(name in {KILLED} for name in steps.start.pods.dead.containers)",
     "'larg' in steps.low.evicted",
     "'larg' not in steps.start.evicted",
     "'agent' in steps.low.evicted",
@@ -308,11 +311,11 @@ def test_an_impossible_text_cancels_only_a_verdict_that_rests_on_it(impossible):
         f"{KILLED}[0] in ['dead/envoy', {{!r}}]",
     ],
 )
-def test_another_text_of_the_same_list_can_decide(template):
-    killed, spared = judge(template.format("dead/main"), template.format("large/main"))
+def test_a_list_with_an_impossible_text_has_to_be_corrected(template):
+    (judgement,) = judge(template.format("large/main"))
 
-    assert (killed.verdict, spared.verdict) == (Verdict.HELD, Verdict.UNKNOWN)
-    assert "no container envoy" in spared.reason
+    assert judgement.verdict is Verdict.UNKNOWN
+    assert "no container envoy" in judgement.reason
 
 
 def test_an_impossible_text_is_valid_in_another_comparison():
@@ -341,28 +344,27 @@ def test_every_kind_of_container_can_be_looked_for(text):
 
 
 @pytest.mark.parametrize(
-    ("text", "warned"),
+    ("text", "holds"),
     [
-        ("steps.low.pods.pending.reason != 'Evicted'", {"pending"}),
-        ("'evicted' not in steps.low.pods.pending.events", {"pending"}),
-        (
-            "'evicted' not in steps.start.pods.pending.events and 'started' in steps.start.pods.small.events",
-            {"pending"},
-        ),
-        ("'ephemeral' not in steps.low.pods.pending.message", {"pending"}),
-        ("all(steps.start.pods[name].reason != 'Evicted' for name in steps.start.pods)", {"pending"}),
-        ("steps.low.pods.pending.qos != 'BestEffort'", set()),
-        ("steps.low.pods.pending.reason != 'Evicted' and steps.low.pods.pending.phase == 'Pending'", set()),
-        ("'started' not in steps.low.pods.pending.events", set()),
-        ("steps.low.pods.big.reason == 'OutOfcpu'", set()),
-        ("steps.start.pods.small.reason != 'Evicted'", set()),
+        ("steps.low.pods.pending.reason != 'Evicted'", False),
+        ("steps.low.pods.pending.phase != 'Failed'", False),
+        ("steps.low.pods.pending.status.phase != 'Failed'", False),
+        ("'evicted' not in steps.low.pods.pending.events", False),
+        ("'evicted' not in steps.start.pods.pending.events and 'started' in steps.start.pods.small.events", False),
+        ("'ephemeral' not in steps.low.pods.pending.message", False),
+        ("all(steps.start.pods[name].reason != 'Evicted' for name in steps.start.pods)", False),
+        ("steps.low.pods.pending.qos != 'BestEffort'", True),
+        ("steps.low.pods.pending.reason != 'Evicted' and steps.low.pods.pending.phase == 'Pending'", True),
+        ("'started' not in steps.low.pods.pending.events", True),
+        ("steps.low.pods.big.reason == 'OutOfcpu'", True),
+        ("steps.start.pods.small.reason != 'Evicted'", True),
     ],
 )
-def test_a_claim_that_holds_for_a_pod_that_never_started_has_a_warning_unless_it_shows_that(text, warned):
+def test_a_pod_that_never_started_is_not_spared_unless_the_claim_shows_that(text, holds):
     (judgement,) = judge(text)
 
-    assert judgement.verdict is Verdict.HELD
-    assert list_warned(judgement) == warned
+    assert judgement.verdict is (Verdict.HELD if holds else Verdict.UNKNOWN)
+    assert ("pod pending had not started" in judgement.reason) != holds
 
 
 SPARED = "steps.start.pods[p].reason != 'Evicted'"
@@ -383,16 +385,21 @@ SPARED = "steps.start.pods[p].reason != 'Evicted'"
         f"all(p == {{out!r}} or {SPARED} for p in steps.start.pods)",
         f"all({SPARED} if p != {{out!r}} else True for p in steps.start.pods)",
         "all(p not in steps.start.evicted for p in steps.start.pods if p != {out!r})",
-        "len([p for p in steps.start.evicted if p != {out!r}]) == 0",
     ],
 )
-def test_an_excluded_pod_that_never_started_gets_no_warning(template):
+def test_an_excluded_pod_that_never_started_does_not_count(template):
     excluded, included = judge(
         template.format(out="pending", kept="small"), template.format(out="small", kept="pending")
     )
 
     assert (excluded.verdict, list_warned(excluded)) == (Verdict.HELD, set())
-    assert (included.verdict, list_warned(included)) == (Verdict.HELD, {"pending"})
+    assert included.verdict is Verdict.UNKNOWN
+
+
+def test_a_filter_on_a_list_of_victims_does_not_look_for_the_pod_that_it_leaves_out():
+    (judgement,) = judge("len([p for p in steps.start.evicted if p != 'pending']) == 0")
+
+    assert (judgement.verdict, judgement.warning) == (Verdict.HELD, "")
 
 
 @pytest.mark.parametrize(
@@ -403,8 +410,8 @@ def test_an_excluded_pod_that_never_started_gets_no_warning(template):
         f"all({SPARED} for p in steps.start.pods if p != 'pending') and all({SPARED} for p in steps.start.pods)",
     ],
 )
-def test_a_pod_that_is_read_despite_a_filter_keeps_its_warning(text):
-    assert list_warned(judge(text)[0]) == {"pending"}
+def test_a_pod_that_is_read_despite_a_filter_counts(text):
+    assert judge(text)[0].verdict is Verdict.UNKNOWN
 
 
 def test_the_keys_of_containers_are_no_entries_of_killed_containers():

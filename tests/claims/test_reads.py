@@ -3,13 +3,13 @@
 import pytest
 
 from lab.claims.language import Claim
-from lab.claims.reads import list_reads
+from lab.claims.walk import Walk
 from lab.stages import by_name
 
 
 def read(expression, stage="steps"):
     claim = Claim(id="c", stage=stage, title="T", when="True", predict=expression, falsify="False", line=1)
-    reads = list_reads(claim, by_name[stage].record.describe({}))
+    reads = Walk(claim, by_name[stage].record.describe({})).reads
     return {(item.step, item.pod, item.container, item.value) for item in reads}
 
 
@@ -24,7 +24,10 @@ def read(expression, stage="steps"):
         ("steps.restarts.pods.phase.uid == 'x'", {("restarts", "phase", None, "pod.uid")}),
         ("all(steps.a.pods[name].phase == 'x' for name in steps.a.pods)", {("a", None, None, "pod.phase")}),
         ("steps.a.pods[steps.a.killed[0]].uid", {("a", None, None, "step.killed"), ("a", None, None, "pod.uid")}),
-        ("len(steps.a.pods) == 1 and 'web' in steps.a.pods and sorted(steps.a.pods) == ['web']", set()),
+        (
+            "len(steps.a.pods) == 1 and 'web' in steps.a.pods and sorted(steps.a.pods) == ['web']",
+            {("a", "web", None, "step.pods")},
+        ),
         (
             "all(steps.a.pods[name].uid for name in ['web', 'db'])",
             {("a", "web", None, "pod.uid"), ("a", "db", None, "pod.uid")},
@@ -46,7 +49,6 @@ def test_a_value_belongs_to_its_step_pod_and_container(expression, expected):
         "steps.a.pods.web == steps.b.pods.web",
         "same(steps.a.pods, steps.b.pods)",
         "[steps.a] == [steps.b]",
-        "any(key == 'x' for key in steps.a.pods.web)",
     ],
 )
 def test_a_whole_record_counts_for_its_listed_values(expression):

@@ -12,7 +12,7 @@ import pytest
 
 from lab.claims import history
 from lab.claims.judge import judge
-from lab.claims.reads import list_reads
+from lab.claims.walk import Walk
 from lab.cli.main import main
 from lab.results import archive
 from lab.results.migration import find_prior_claims
@@ -159,4 +159,4 @@ def test_claims_about_steps_that_did_not_run_are_unknown(folder):
 
 
 def list_read_steps(claim):
-    return {read.step for read in list_reads(claim, by_name["steps"].record.describe({}))}
+    return {read.step for read in Walk(claim, by_name["steps"].record.describe({})).reads}

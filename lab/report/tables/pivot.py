@@ -7,7 +7,7 @@ from dataclasses import replace
 from itertools import chain
 from typing import TypeVar, get_args
 
-from lab.claims.reads import list_words
+from lab.claims.walk import list_words
 from lab.core.formatting import group_pairs
 from lab.core.model import Cell
 from lab.report import article_claims as article

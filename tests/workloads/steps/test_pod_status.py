@@ -5,9 +5,8 @@ import json
 import pytest
 
 from lab.claims.language import parse_claims
-from lab.claims.names import find_unknown_names
-from lab.claims.reads import list_reads
 from lab.claims.step_reads import trace_read
+from lab.claims.walk import Walk
 from lab.core.model import Verdict
 from lab.workloads.steps.stage import STAGE
 from tests.helpers.load import starve
@@ -57,7 +56,7 @@ def parse_claim(expression):
     ],
 )
 def test_a_claim_reads_any_field_and_tests_for_absent_keys(expression):
-    assert find_unknown_names(parse_claim(expression), SHAPE) == []
+    assert Walk(parse_claim(expression), SHAPE).errors == []
     assert judge(expression).verdict is Verdict.HELD
 
 
@@ -131,7 +130,7 @@ def test_the_status_of_a_starved_pod_is_unknown():
     ],
 )
 def test_a_mistyped_field_that_is_never_evaluated_is_refused_before_the_run(expression, name):
-    (error,) = find_unknown_names(parse_claim(expression), SHAPE)
+    (error,) = Walk(parse_claim(expression), SHAPE).errors
 
     assert f"has no {name};" in error
 
@@ -147,7 +146,7 @@ def test_a_mistyped_field_that_is_never_evaluated_is_refused_before_the_run(expr
 )
 def test_a_field_gets_the_warnings_of_the_value_that_it_repeats(expression, values):
     sources = []
-    for read in list_reads(parse_claim(expression), SHAPE):
+    for read in Walk(parse_claim(expression), SHAPE).reads:
         sources += trace_read(read, [], None)
 
     assert {source.value for source in sources if not source.name.startswith("status")} == values
