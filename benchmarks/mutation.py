@@ -100,16 +100,15 @@ AREAS = {
         {"lab.claims.named_pods": ["*"], "lab.claims.absent_pods": ["*"], "lab.workloads.steps.absences": ["*"]},
         ["tests/claims/test_named_pods.py"],
     ),
-    "caveats": (
+    "stand-ins": (
         {
-            "lab.claims.caveats": ["*"],
+            **{f"lab.claims.stand_ins.{name}": ["*"] for name in ("doubts", "sources", "room", "webhooks")},
             "lab.claims.walk": ["*"],
-            "lab.claims.step_reads": ["*"],
             "lab.experiment.substitution.edited": ["*"],
             "lab.experiment.substitution.records": ["*"],
         },
         [
-            "tests/claims/test_caveats.py",
+            "tests/claims/stand_ins",
             "tests/claims/test_reads.py",
             "tests/experiment/test_substitution_records.py",
         ],

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable
 
-from lab.claims.language import EFFECT, NOT_MEASURED, Claim
+from lab.claims.language import EFFECT, NOT_MEASURED, STAND_IN, Claim
 from lab.core.model import Verdict
 
 VERSIONS = "{versions}"
@@ -19,7 +19,7 @@ def is_supported(claim: Claim, verdict: Verdict, effect: str) -> bool:
     """
     if EFFECT not in (claim.headline or ""):
         return verdict is Verdict.HELD
-    return verdict in (Verdict.HELD, Verdict.MISSED) and effect != NOT_MEASURED
+    return verdict in (Verdict.HELD, Verdict.MISSED) and effect != NOT_MEASURED and not effect.endswith(STAND_IN)
 
 
 def fill_headline(headline: str, versions: str, effects: Iterable[str]) -> str:

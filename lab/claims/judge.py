@@ -11,13 +11,14 @@ from typing import Any
 
 from lab.claims import language
 from lab.claims.absent_pods import find_absent_pods
-from lab.claims.caveats import write_warning
 from lab.claims.language import Claim
 from lab.claims.named_pods import explain_impossible_texts
+from lab.claims.stand_ins.doubts import StandIns
+from lab.claims.stand_ins.stored import read_stand_ins, withhold_verdict
+from lab.claims.stand_ins.written import Written
 from lab.claims.walk import Walk, list_words
 from lab.core.model import (
     GATED_COMPONENTS,
-    JSON,
     PRIMARY_COMPONENTS,
     AbsentPod,
     Cell,
@@ -29,7 +30,6 @@ from lab.core.model import (
 from lab.core.version import Version
 from lab.kubernetes.node_facts import UNKNOWN_GATES, parse_feature_gates, parse_kubelet_version, require_gate
 from lab.rules import qos
-from lab.stages.common.admissions.records import read_edited_pods
 from lab.stages.common.contract import Disturbance, Stage
 
 PROBLEM = "problem.txt"
@@ -59,10 +59,19 @@ class Judged:
     judgements: tuple[Judgement, ...]
     cause: str = ""
     """Why values are missing: the problem, or else what the observation shows."""
+    stand_ins: StandIns | None = None
+    """None if there is no view or no claim."""
+    decided_effects: frozenset[str] = frozenset()
+    """The claims whose effect shows a value that a stand-in decides."""
 
 
 def judge(
-    stage: Stage, cell: Cell, raw: Mapping[str, str], claims: Sequence[Claim], later: Container[str] = ()
+    stage: Stage,
+    cell: Cell,
+    raw: Mapping[str, str],
+    claims: Sequence[Claim],
+    later: Container[str] = (),
+    find_written: Callable[[], Written] = Written,
 ) -> Judged:
     """Parse and judge the raw output of an attempt. Claims written ``later`` than the measurement are UNKNOWN."""
     collection_error = raw.get(PROBLEM, "").strip()
@@ -81,16 +90,16 @@ def judge(
         cause = stage.explain_missing(observation)
     disturbance = None if view is None else stage.find_disturbance(observation)
     other_views = [stage.view(other) for other in disturbance.alternatives] if disturbance else []
-    pods = read_edited_pods(raw)
-    steps = _read_steps(raw)
+    of_stage = [claim for claim in claims if claim.stage == stage.name]
+    claimed = {claim.stage for claim in claims}
+    stand_ins = read_stand_ins(stage, raw, observation, find_written()) if of_stage and view is not None else None
     shape = stage.record.describe({})
     measured = None if view is None else stage.use.read_pods(raw, view)
-    additions = () if view is None else stage.use.read_additions(raw, observation)
     read_absences = cache(lambda: stage.use.read_absences(raw, observation))
     read_containers = cache(lambda: stage.use.read_containers(raw))
     judgements = []
-    for claim in claims:
-        if claim.stage != stage.name or not language.applies(claim, cell):
+    for claim in of_stage:
+        if not language.applies(claim, cell):
             continue
         walk = Walk(claim, shape)
         if claim.id in later:
@@ -112,9 +121,20 @@ def judge(
             if disturbance:
                 verdicts = {language.judge(claim, cell, other).verdict for other in other_views}
                 judgement = _allow_for(disturbance, judgement, verdicts)
-            warning = write_warning(walk.reads, pods, steps, additions)
-            judgements.append(add_warning(judgement, warning))
-    return Judged(observation=observation, view=view, problem=problem, judgements=tuple(judgements), cause=cause)
+            judgements.append(withhold_verdict(judgement, walk.reads, stand_ins, claimed) if stand_ins else judgement)
+    return Judged(
+        observation=observation,
+        view=view,
+        problem=problem,
+        judgements=tuple(judgements),
+        cause=cause,
+        stand_ins=stand_ins,
+        decided_effects=frozenset(
+            claim.id
+            for claim in of_stage
+            if view and stand_ins and stand_ins.find_doubts(language.list_effect_reads(claim, cell, view))
+        ),
+    )
 
 
 def _allow_for_absences(judgement: Judgement, sought: Sequence[AbsentPod], others: Sequence[AbsentPod]) -> Judgement:
@@ -153,14 +173,6 @@ def add_warning(judgement: Judgement, warning: str) -> Judgement:
     return replace(
         judgement, warning=_join_reasons([warning, judgement.warning]), reason=f"warning: {warning}; {judgement.reason}"
     )
-
-
-def _read_steps(raw: Mapping[str, str]) -> list[JSON]:
-    """Return the step tables, if the stage has any. Its parser reports a malformed plan."""
-    try:
-        return [dict(step) for step in json.loads(raw["plan.json"])["steps"]]
-    except MALFORMED:
-        return []
 
 
 def _try_read(stage: Stage, read: Callable[[Any], Any], source: Any, collection_error: str) -> tuple[Any | None, str]:

@@ -33,6 +33,8 @@ _HINTS = {
 EFFECT = "{effect}"
 """In a headline, the measured value of the claim's effect."""
 NOT_MEASURED = "not measured"
+STAND_IN = " (stand-in)"
+"""It follows a measured value that a stand-in of the lab decides."""
 NO_VALUE = "the raw output has no valid value for it"
 
 
@@ -146,6 +148,7 @@ def judge(claim: Claim, cell: Cell, view: Mapping[str, Any] | None, problem: str
     ``problem`` says why the view, or a value in it, is None. The cell's ``minor`` and ``version`` shadow its names.
     """
     reads: list[Read] = []
+    measured = ""
     if view is None:
         verdict = Verdict.UNKNOWN
         reason = problem or "there is no record to judge"
@@ -154,10 +157,13 @@ def judge(claim: Claim, cell: Cell, view: Mapping[str, Any] | None, problem: str
         falsified = evaluate_condition(claim.falsify, cell, view)
         verdict, reason = _decide_verdict(claim, predicted, falsified, problem)
         reads = falsified.trace.list_reads()
+        measured = (falsified if verdict is Verdict.FALSIFIED else predicted).format_reads()
         if verdict is not Verdict.FALSIFIED:
             reads += predicted.trace.list_reads()
     distinct = tuple(dict.fromkeys(reads))
-    return Judgement(claim=claim.id, verdict=verdict, reason=reason, claim_digest=claim.digest, reads=distinct)
+    return Judgement(
+        claim=claim.id, verdict=verdict, reason=reason, claim_digest=claim.digest, reads=distinct, measured=measured
+    )
 
 
 def list_effect_reads(claim: Claim, cell: Cell, view: Mapping[str, Any]) -> list[Read]:

@@ -14,7 +14,7 @@ from lab.claims.language import Claim
 from lab.claims.walk import Mention
 from lab.core.model import Cell, Judgement
 from lab.core.reads import Read
-from lab.experiment.substitution.table import NODE
+from lab.experiment.schema import NODE
 from lab.stages.common.contract import Stage
 
 VICTIM_LISTS = ("evicted", "ranked", "preempted", "killed", "killed_containers")

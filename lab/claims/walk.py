@@ -170,7 +170,10 @@ class Walk:
 
     def _resolve_membership(self, node: ast.Compare, variables: Mapping[str, _Options]) -> None:
         keys = self._resolve(node.left, variables)
+        first_read = len(self.reads)
         containers = self._resolve(node.comparators[0], variables)
+        if isinstance(node.left, ast.Constant):
+            self._record_search(containers, str(node.left.value), first_read)
         self._flatten(keys)
         if any(isinstance(option, _Part) and option.depth == 0 for option in containers):
             # It looks for a part of a name.
@@ -184,6 +187,13 @@ class Walk:
         self._check_choices(self._flatten(keys + lists))
         self._count(lists, keys)
         self._compare_lists(keys + lists)
+
+    def _record_search(self, containers: _Options, item: str, first_read: int) -> None:
+        """Note that the lists which were read since ``first_read`` are only searched for one text."""
+        parts = [option for option in containers if isinstance(option, _Part) and not option.is_head]
+        lists = [Read.locate(part.keys) for part in parts if part.depth == 1 or isinstance(part.shape, Choices)]
+        recent = self.reads[first_read:]
+        self.reads[first_read:] = [replace(read, item=item) if read in lists else read for read in recent]
 
     def _mention(self, comparison: ast.AST, side: _Options, other_side: _Options) -> None:
         others = self._flatten(other_side)

@@ -128,10 +128,11 @@ def _report_contrast(known: Sequence[Attempt], stored: Sequence[Attempt], reader
     for attempt in _choose_own([*known, *stored], experiment):
         if attempt not in stored:
             continue
-        added = read(attempt, reader.claims)
+        added = read(attempt, reader.claims, experiment)
         peers = [peer for peer in before if peer.stage == attempt.stage]
         peers.sort(key=lambda peer: (get_facts(peer) != get_facts(added), peer.cell != added.cell))
-        contrasts.append(contrast(read(peers[0], reader.claims), added, experiment) if peers else list_doubts(added))
+        peer = read(peers[0], reader.claims, experiment) if peers else None
+        contrasts.append(contrast(peer, added, experiment) if peer else list_doubts(added))
     combined = combine(contrasts)
     if differences := combined.list_differences():
         console.note(f"--add: your attempts and the added ones differ in {', '.join(differences)}.")

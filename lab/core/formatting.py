@@ -39,6 +39,12 @@ def group_pairs(pairs: Iterable[tuple[K, V]]) -> dict[K, list[V]]:
     return groups
 
 
+def join_with_and(texts: Sequence[str]) -> str:
+    """Join texts as ``a, b and c``."""
+    *others, last = texts
+    return f"{', '.join(others)} and {last}" if others else last
+
+
 def format_size(size_mib: float, unit: str = " MiB") -> str:
     """Return a measured size, such as ``183 MiB`` or ``2.8 MiB``."""
     return f"{size_mib:.0f}{unit}" if round(size_mib, 1) >= 10 else f"{size_mib:.1f}{unit}"

@@ -332,6 +332,12 @@ class Judgement:
     """The pods whose texts are a part of the ``reason``."""
     reads: tuple[Read, ...] = field(default=(), compare=False)
     """The measured values on which the verdict rests."""
+    measured: str = field(default="", compare=False)
+    """Those values as the end of a sentence, such as ``; found pods.web.phase='Running'``."""
+    stand_in: str = ""
+    """Which stand-ins make the verdict UNKNOWN, with the remedies. It is also the start of the ``reason``."""
+    decided: tuple[Read, ...] = field(default=(), compare=False)
+    """The values that those stand-ins decide."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -69,6 +69,11 @@ class Read:
         return f"{self.owner}.len({self.name})" if self.is_counted else f"{self.owner}.{self.name}"
 
     @property
+    def declared_as(self) -> set[str]:
+        """The names of all declarations that cover it. One about a whole list also covers its length."""
+        return {self.value, f"{self.owner}.{self.name}", f"{self.owner}.*"}
+
+    @property
     def is_of_pod(self) -> bool:
         """Whether the value belongs to a pod or to one of its containers."""
         return self.owner in ("pod", "container")

@@ -10,6 +10,7 @@ from msgspec.structs import asdict, replace
 
 from lab.core.model import JSON, UsageError
 from lab.experiment.decode import decode
+from lab.experiment.loads import build_command
 from lab.experiment.schema import POD_TEMPLATE, Load, ManifestCase, TemplateCase
 from lab.manifest.workloads import get_limits, list_containers
 
@@ -104,6 +105,18 @@ class Case(TemplateCase, frozen=True):
     def allocated_mib(self) -> int:
         """The memory that the containers and sidecars of the running pod allocate."""
         return sum(self.get_load(name).memory_mib for name in self.running_containers)
+
+    @property
+    def has_load(self) -> bool:
+        """Whether any container has a load that does something."""
+        return any(build_command(load) != build_command(Load()) for load in self.list_loads())
+
+    @property
+    def loaded_containers(self) -> list[str]:
+        """The containers for which cases.toml has a load, even one that does nothing, such as ``busy = 0``."""
+        has_own_keys = not set(self.written_keys).isdisjoint(Load.__struct_fields__)
+        first = self.containers[0]
+        return [name for name in self.containers if name in (self.load or {}) or (has_own_keys and name == first)]
 
     @property
     def is_placed(self) -> bool:

@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import Any, ClassVar
 
 from lab.core.model import GATED_COMPONENTS, Cell, CommandError, Environment, NodeError, NodeFault, UsageError
-from lab.experiment.substitution.table import NODE
+from lab.experiment.schema import NODE
 from lab.kubernetes.binaries.releases import Product
 from lab.kubernetes.client.kubectl import Kubectl, parse_object
 from lab.kubernetes.contract import KUBELET_VERBOSITY, PROJECT_FOLDER, SANDBOX_IMAGE, Cluster, Distro, place_scripts

@@ -155,13 +155,7 @@ class Workload:
     @property
     def parallel_pods(self) -> int:
         """The number of pods that exist at once on a single node, apart from rollouts."""
-        if self.replicas is not None:
-            return max(0, self.replicas)
-        spec = get_mapping(self.owner, "spec")
-        job = get_mapping(get_mapping(spec, "jobTemplate"), "spec") or spec
-        settings = (job.get("parallelism", 1), job.get("completions"))
-        counts = [number for number in map(read_integer, settings) if number is not None]
-        return max(0, min(counts, default=1))
+        return count_parallel_pods(self.owner)
 
     @property
     def is_pod(self) -> bool:
@@ -255,3 +249,14 @@ def get_group(obj: Object) -> str:
 def is_built_in(obj: Object) -> bool:
     """Return whether an object is of a group whose controllers create pods exactly as their templates say."""
     return get_group(obj) in _BUILT_IN_GROUPS
+
+
+def count_parallel_pods(workload: Object) -> int:
+    """Return how many pods of a workload exist at once on a single node, apart from rollouts."""
+    spec = get_mapping(workload, "spec")
+    job = get_mapping(get_mapping(spec, "jobTemplate"), "spec") or spec
+    if (replicas := read_integer(spec.get("replicas"))) is not None:
+        return max(0, replicas)
+    settings = (job.get("parallelism", 1), job.get("completions"))
+    counts = [number for number in map(read_integer, settings) if number is not None]
+    return max(0, min(counts, default=1))

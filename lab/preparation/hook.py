@@ -7,8 +7,9 @@ from contextlib import suppress
 from pathlib import Path
 
 from lab.core.model import mask_secrets
+from lab.experiment import isolation
 from lab.experiment.model import Experiment
-from lab.preparation.images import admission_policy, isolation
+from lab.preparation.images import admission_policy
 from lab.preparation.images.cache import ImageCache
 from lab.preparation.images.node import NodeImages
 from lab.preparation.images.reference import Reference

@@ -5,10 +5,8 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 
 from lab.core.model import UsageError
-from lab.experiment.loads import build_command
 from lab.experiment.model import Experiment
 from lab.experiment.render import render_objects
-from lab.experiment.schema import Load
 from lab.preparation.masks.masked_output import list_objects
 from lab.preparation.masks.secrets import strip_values, validate_values
 
@@ -20,11 +18,8 @@ UNREPRESENTATIVE = (
 
 def validate_pods(experiment: Experiment, names: Sequence[str]) -> None:
     """Raise UsageError unless these pods can run their own programs."""
-    idle_command = build_command(Load())
     for name in names:
-        case = experiment.cases[name]
-        commands = (build_command(case.get_load(container)) for container in case.containers)
-        if any(command != idle_command for command in commands):
+        if experiment.cases[name].has_load:
             raise UsageError(f"cases.{name}: a load would replace the pod's own command: remove it, or real_images")
     validate_values(list_objects(experiment))
 

@@ -501,13 +501,14 @@ def _omit_reasons(judgement: Judgement, explained: Collection[tuple[str, str]]) 
 
 
 def _format_reason(judgement: Judgement) -> str:
-    """Return the reason as Markdown. Only its warning has markup.
+    """Return the reason as Markdown. Only its start has markup.
 
-    A warning starts the reason and ends with its remedy, so it does not count against the limit.
+    A warning or a stand-in starts the reason and ends with its remedy, so it does not count against the limit.
     """
+    start = judgement.warning or judgement.stand_in
     limit = MAX_UNKNOWN_CHARS if judgement.verdict is Verdict.UNKNOWN else MAX_REASON_CHARS
-    reason = textwrap.shorten(judgement.reason, limit + len(judgement.warning))
-    return protect(reason).replace(protect(judgement.warning), judgement.warning, 1)
+    reason = textwrap.shorten(judgement.reason, limit + len(start))
+    return protect(reason).replace(protect(start), start, 1)
 
 
 def build_analyses(

@@ -10,10 +10,10 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from lab.core.formatting import join_with_and
 from lab.experiment.model import Experiment
 from lab.report import article_claims as article
 from lab.report import article_values
-from lab.report.versions import join_with_and
 from lab.results.store import Attempt
 from lab.results.tables import StageTable
 

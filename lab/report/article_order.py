@@ -11,7 +11,7 @@ import ast
 from collections.abc import Sequence
 
 from lab.claims.expressions import compile_expression
-from lab.claims.language import NOT_MEASURED, Claim, evaluate_effect
+from lab.claims.language import NOT_MEASURED, STAND_IN, Claim, evaluate_effect
 from lab.core.model import Verdict, sha256_json
 from lab.observe.pods import parse_lab_pods
 from lab.results.reading import Reading
@@ -39,6 +39,8 @@ def read_effect(claim: Claim, attempt: Reading | None) -> tuple[str, bool | None
     if attempt is None:
         return NOT_MEASURED, None
     text, good = evaluate_effect(claim, attempt.cell, attempt.view)
+    if text != NOT_MEASURED and claim.id in attempt.decided_effects:
+        return text + STAND_IN, None
     evictions = attempt.observation
     if text == NOT_MEASURED or not isinstance(evictions, Evictions):
         return text, good

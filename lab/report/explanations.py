@@ -11,7 +11,7 @@ import statistics
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
-from lab.core.formatting import MIB, count, format_mib
+from lab.core.formatting import MIB, count, format_mib, join_with_and
 from lab.core.model import JSON, ParseError
 from lab.kubernetes.node_facts import parse_node_facts
 from lab.manifest.workloads import get_limits
@@ -19,7 +19,7 @@ from lab.observe.node import NodeSnapshot
 from lab.observe.pods import parse_pod_list
 from lab.report import article_claims as article
 from lab.report.article_cpu import has_block_in_last_pod, has_equal_demands
-from lab.report.versions import join_with_and, name_in_sentence
+from lab.report.versions import name_in_sentence
 from lab.results.reading import Reading
 from lab.results.tables import StageTable
 from lab.rules import cgroups, ranking

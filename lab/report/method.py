@@ -12,12 +12,11 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from lab.core.formatting import count
+from lab.core.formatting import count, join_with_and
 from lab.core.model import Raw
 from lab.manifest.workloads import get_mapping
 from lab.observe.lines import filter_by_kind, parse_records
 from lab.report.article_values import format_range
-from lab.report.versions import join_with_and
 from lab.results.tables import StageTable
 from lab.stages.cpu.observation import Shares, ValidWindow, group_cores, select_valid
 from lab.stages.eviction.observation import Evictions

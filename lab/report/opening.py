@@ -6,12 +6,12 @@ from collections.abc import Sequence
 from dataclasses import replace
 from itertools import product
 
-from lab.core.formatting import group_pairs
+from lab.core.formatting import group_pairs, join_with_and
 from lab.core.model import Cell, Verdict
 from lab.report import article_claims as article
 from lab.report.analysis import Analysis, format_first_sentence, select_first_sentence
 from lab.report.article import reproduction
-from lab.report.versions import describe_gates_in_sentence, format_versions, join_with_and
+from lab.report.versions import describe_gates_in_sentence, format_versions
 
 
 def format_opening(analysis: Analysis) -> str:

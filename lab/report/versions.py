@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 
-from lab.core.formatting import group_pairs
+from lab.core.formatting import group_pairs, join_with_and
 from lab.core.model import Cell, Gate
 from lab.rules.qos import FIX_GATE
 
@@ -64,12 +64,6 @@ def join_names(names: Sequence[str]) -> str:
     """Join the distinct names of cells, with semicolons if a name has a comma: ``v1.36.5; v1.37.1, fix off``."""
     separator = "; " if any("," in name for name in names) else ", "
     return separator.join(dict.fromkeys(names))
-
-
-def join_with_and(texts: Sequence[str]) -> str:
-    """Join texts as ``a, b and c``."""
-    *others, last = texts
-    return f"{', '.join(others)} and {last}" if others else last
 
 
 def format_versions(cells: Sequence[Cell], excluded: Iterable[Cell] = ()) -> str:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 from lab.claims.history import ClaimFile
+from lab.experiment.model import Experiment
 from lab.results import archive
 from lab.results.reading import Reading, read
 from lab.results.store import Attempt, Store
@@ -27,11 +28,11 @@ class CachedStore(Store):
             self._attempts[folder] = super().load(folder, packed)
         return self._attempts[folder]
 
-    def read(self, attempt: Attempt, claims: ClaimFile) -> Reading:
+    def read(self, attempt: Attempt, claims: ClaimFile, experiment: Experiment) -> Reading:
         """Return a stored measurement with its verdicts on the claims in CLAIM.md, computing them only once.
 
-        ``claims`` must be the same in every call, because the cache is keyed only by the measurement's path.
+        ``claims`` and ``experiment`` must be the same in every call, because the cache is keyed only by the path.
         """
         if attempt.path not in self._readings:
-            self._readings[attempt.path] = read(attempt, claims)
+            self._readings[attempt.path] = read(attempt, claims, experiment)
         return self._readings[attempt.path]

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, fields
+from functools import partial
 from operator import attrgetter
 from typing import Any
 
@@ -14,9 +15,11 @@ from lab.claims import history, ranges
 from lab.claims.judge import add_warning, judge
 from lab.core.model import EXIT_UNKNOWN, Judgement, Verdict, combine_exit_codes, get_exit_code
 from lab.core.old_rules import OldRule
+from lab.experiment.model import Experiment
 from lab.observe.starvation import PROVIDER
 from lab.results.migration import find_prior_claims
 from lab.results.old_rules import read_with_rules
+from lab.results.stand_ins import find_written, has_ended_doubt
 from lab.results.store import Attempt
 from lab.stages import by_name
 
@@ -95,6 +98,15 @@ class Reading(Attempt):
     """
     cause: str = ""
     has_later_claims: bool = False
+    decided_effects: frozenset[str] = frozenset()
+    has_ended_doubt: bool = False
+    """Whether the current files would give a verdict that a stand-in has made UNKNOWN."""
+
+    @property
+    def lacks_only_cluster(self) -> bool:
+        """Whether the stage ended without a problem, and only stand-ins make any verdict UNKNOWN."""
+        unknown = [judgement for judgement in self.judgements if judgement.verdict is Verdict.UNKNOWN]
+        return not self.problem and all(judgement.stand_in for judgement in unknown)
 
     @property
     def would_fail_again(self) -> bool:
@@ -134,10 +146,11 @@ class Reading(Attempt):
         return combine_exit_codes(codes)
 
 
-def read(attempt: Attempt, claims: history.ClaimFile) -> Reading:
+def read(attempt: Attempt, claims: history.ClaimFile, experiment: Experiment | None = None) -> Reading:
     """Parse a stored measurement, and judge the claims in CLAIM.md against it.
 
     A claim that was written after the measurement started gets the verdict UNKNOWN, unless the run used ``--quick``.
+    ``experiment`` has the current files, which tell what an earlier release has not recorded.
     """
     stored = {field.name: getattr(attempt, field.name) for field in fields(Attempt)}
     if attempt.stage not in by_name:
@@ -152,15 +165,21 @@ def read(attempt: Attempt, claims: history.ClaimFile) -> Reading:
     stage = by_name[attempt.stage]
     provider = attempt.environment.must_agree.get("provider", "")
     raw = {**read_with_rules(attempt, claims.path.parent), PROVIDER: provider}
-    judged = judge(stage, attempt.cell, raw, claims.claims, later)
+    written = partial(find_written, attempt, experiment)
+    judged = judge(stage, attempt.cell, raw, claims.claims, later, written)
     judgements = judged.judgements
     for caveat in _CAVEATS:
         if caveat.rule in raw and caveat.name in claims.text:
             without_rule = {name: text for name, text in raw.items() if name != caveat.rule}
-            current = judge(stage, attempt.cell, without_rule, claims.claims, later)
+            current = judge(stage, attempt.cell, without_rule, claims.claims, later, written)
             judgements = tuple(map(caveat.apply, judgements, judged.judgements, current.judgements))
+    is_doubt_ended = False
+    if experiment and judged.stand_ins and any(judgement.decided for judgement in judgements):
+        is_doubt_ended = has_ended_doubt(attempt.stage, judgements, judged.stand_ins, experiment)
     return Reading(
         **stored,
+        decided_effects=judged.decided_effects,
+        has_ended_doubt=is_doubt_ended,
         observation=judged.observation,
         view=judged.view,
         problem=judged.problem,
@@ -171,6 +190,8 @@ def read(attempt: Attempt, claims: history.ClaimFile) -> Reading:
     )
 
 
-def read_all(attempts: Iterable[Attempt], claims: history.ClaimFile) -> list[Reading]:
+def read_all(
+    attempts: Iterable[Attempt], claims: history.ClaimFile, experiment: Experiment | None = None
+) -> list[Reading]:
     """Parse each stored measurement, and judge the claims in CLAIM.md against it."""
-    return [read(attempt, claims) for attempt in attempts]
+    return [read(attempt, claims, experiment) for attempt in attempts]

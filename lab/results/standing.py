@@ -86,15 +86,16 @@ def assess(attempt: Reading, identity: Identity, difference: IdentityDifference)
     if difference.inputs:
         state = State.CHANGED
         needs_run = True
-    elif not attempt.is_complete:
+    elif not attempt.lacks_only_cluster:
         state = State.FAILED
-        needs_run = has_other_release or not attempt.would_fail_again
+        needs_run = has_other_release or attempt.has_ended_doubt or not attempt.would_fail_again
     else:
         state = State.OTHER_RELEASE if has_other_release else State.CURRENT
+        state = state if attempt.is_complete else State.FAILED
         # An upgrade of the lab alone costs no measurement.
         is_invalid = has_other_release and any(change.invalidates for change in identity.missed_changes)
         is_newer = revisions.find_revision(attempt) > revisions.CURRENT
-        needs_run = bool(difference.setup or is_invalid or is_newer)
+        needs_run = bool(difference.setup or is_invalid or is_newer or attempt.has_ended_doubt)
     return Standing(
         kind=get_facts(attempt),
         cell=attempt.cell,

@@ -85,7 +85,7 @@ def _receive_results(task: Any, cell: Cell, plan: Plan, lab: Lab, on_failure: On
         offers = plan_import(received, lab.store.attempts(quick=quick), lab.claims)
         stored = store_offers(offers, lab.store, plan.run_id)
     lab.log(f"{cell.label}: results received")
-    for reading in read_all(stored, lab.claims):
+    for reading in read_all(stored, lab.claims, lab.experiment):
         lab.announce_result(reading)
     if left_behind:
         cause = f"resources were left behind on the worker: {left_behind}"

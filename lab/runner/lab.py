@@ -12,6 +12,7 @@ from lab.core.model import Cell, Stamp
 from lab.core.progress import Display
 from lab.experiment.model import Experiment
 from lab.kubernetes import Kubernetes
+from lab.kubernetes.contract import ARTICLE_THRESHOLD
 from lab.nodes.contract import Provider
 from lab.nodes.local import kernel
 from lab.report.ending.result_line import describe_result
@@ -56,11 +57,16 @@ class Lab:
         """The kubelet configuration of a new node: the experiment's ``[kubelet]``, and an eviction threshold."""
         return build_kubelet_settings(self.experiment, [*self.claims.stages, *self.requested_stages])
 
+    @property
+    def has_article_threshold(self) -> bool:
+        """Whether a new node evicts at the article's 2Gi."""
+        return eviction_threshold.describe(self.kubelet_settings) == ARTICLE_THRESHOLD
+
     def read(self, attempt: Attempt) -> Reading:
         """Parse an attempt (one stored measurement of a stage), and judge the claims in CLAIM.md against it."""
         if isinstance(self.store, CachedStore):
-            return self.store.read(attempt, self.claims)
-        return read(attempt, self.claims)
+            return self.store.read(attempt, self.claims, self.experiment)
+        return read(attempt, self.claims, self.experiment)
 
     def announce_result(self, reading: Reading) -> None:
         """Log one line with the verdicts of a stage that has just been measured, if ``announces_results`` is set."""

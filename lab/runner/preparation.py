@@ -13,7 +13,6 @@ from lab.experiment.model import Experiment
 from lab.kubernetes.client.kubectl import Kubectl
 from lab.nodes.host import Host
 from lab.stages.common.collecting.context import PodGate
-from lab.stages.common.pod_use import StagePods
 
 
 class Images(Protocol):
@@ -57,7 +56,7 @@ class Preparation(Protocol):
         Only the first call reads the registries and archives.
         """
 
-    def open_gate(self, stage: StagePods, experiment: Experiment, records: dict[str, str]) -> PodGate:
+    def open_gate(self, records: dict[str, str]) -> PodGate:
         """Return a PodGate, which checks that the API server admits each pod of a stage before the pod is created.
 
         ``records`` holds the admission results so far, and is shared by all stages that run on one node.

@@ -98,4 +98,4 @@ def read_results(plan: Plan, lab: Lab, reused: Sequence[Attempt]) -> list[Readin
     """Return the measurements that this run stored or reused, each with its verdicts on the claims in CLAIM.md."""
     stored = lab.store.attempts(quick=plan.options.quick)
     measured = [attempt for attempt in stored if attempt.run_id == plan.run_id]
-    return read_all([*reused, *measured], lab.claims)
+    return read_all([*reused, *measured], lab.claims, lab.experiment)

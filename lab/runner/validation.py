@@ -206,7 +206,9 @@ def list_warnings(plan: Plan, lab: Lab) -> list[str]:
     """List what the user should know before a node boots."""
     warnings = [*lab.experiment.warnings, *lab.claims.warnings]
     warnings += node_scripts.list_warnings(lab.experiment.results.parent)
-    warnings += claim_check.list_warnings(lab.claims.claims, lab.experiment)
+    warnings += claim_check.list_warnings(
+        lab.claims.claims, lab.experiment, has_article_threshold=lab.has_article_threshold
+    )
     warnings += _explain_rankings(plan, lab)
     for stage in plan.stages:
         warnings += written.list_substitutions(stage, lab.experiment)

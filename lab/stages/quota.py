@@ -1,6 +1,8 @@
 """The quota stage: submit pods to the ResourceQuotas of a namespace, with and without a server-side dry run.
 
-The lab's default quota forbids BestEffort pods. The submitted pods name a nonexistent scheduler, so they never start.
+Unless another quota reaches the pods, the lab adds the article's, which forbids BestEffort pods.
+
+The submitted pods name a nonexistent scheduler, so they never start.
 An admitted pod exists until the stage ends, so it counts against the quotas when later pods are submitted.
 """
 
@@ -22,7 +24,8 @@ from lab.experiment.cases import HELPERS
 from lab.experiment.model import Experiment
 from lab.experiment.namespaces import set_namespace
 from lab.experiment.render import render_placed_objects
-from lab.experiment.substitution import decisions
+from lab.experiment.substitution import values
+from lab.experiment.substitution.decisions import Decision
 from lab.kubernetes.client.kubectl import EXEMPT, parse_object
 from lab.kubernetes.client.responses import is_rejection, list_error_statuses, list_reasons
 from lab.manifest.documents import load_documents
@@ -31,12 +34,14 @@ from lab.rules.cgroups import BEST_EFFORT
 from lab.rules.messages import QUOTA_NOT_READY, QUOTA_REFUSAL
 from lab.rules.qos import Behaviour, classify
 from lab.rules.quantities import parse_quantity
+from lab.stages.common.admissions import residents
+from lab.stages.common.cluster_state import read_state
 from lab.stages.common.collecting import namespace_setup
 from lab.stages.common.collecting.context import StageContext, poll
 from lab.stages.common.contract import Stage
 from lab.stages.common.pod_use import Addition, PodUse
 from lab.stages.common.values.declarations import RESPONSE, Collection, Field, Record, locate_pod
-from lab.stages.common.values.tables import Entry, Labels, Table, TableSubject, Tone, format_known, label_pods
+from lab.stages.common.values.tables import Entry, Labels, Shown, Table, TableSubject, Tone, format_known, label_pods
 
 QUOTA_NAMESPACE = "lab-quota"
 POD_OVERRIDES: dict[str, Any] = {"namespace": QUOTA_NAMESPACE, "scheduled": False}
@@ -48,6 +53,11 @@ PLAN = "plan.json"
 The file is not written if the only quota is the lab's own, which simply refuses every BestEffort pod.
 """
 MODES = ("dry_run", "create")
+DECISION = Decision(
+    values=values.QUOTA,
+    action="adds the article's quota against BestEffort pods",
+    remedy="set stages.quota.default_quota = false in cases.toml",
+)
 
 pods = partial(Experiment.select_pods, stage="quota")
 
@@ -59,8 +69,17 @@ def manifests(experiment: Experiment) -> dict[str, str]:
     )
 
 
+def has_default_quota(experiment: Experiment) -> bool:
+    """Return whether the stage applies the article's quota: if the user asks for it, or no other one reaches a pod."""
+    written = experiment.get_settings("quota").default_quota
+    if written is not None or experiment.asks_for_article_quota:
+        return written is not False
+    counting = {obj.namespace for obj in residents.list_objects(STAGE, experiment) if obj.counted}
+    return not counting or counting.isdisjoint(pod.namespace for pod in residents.list_pods(STAGE, experiment))
+
+
 def _select_default(experiment: Experiment) -> tuple[str, ...]:
-    return ("quota",) if experiment.get_settings("quota").default_quota else ()
+    return ("quota",) if has_default_quota(experiment) else ()
 
 
 def collect(ctx: StageContext) -> None:
@@ -71,7 +90,7 @@ def collect(ctx: StageContext) -> None:
     by_namespace = group_pairs((placed.get(name, QUOTA_NAMESPACE), name) for name in names) or {QUOTA_NAMESPACE: []}
     own_namespaces = [namespace for namespace in by_namespace if namespace != QUOTA_NAMESPACE]
     kubectl.apply(ctx.experiment.render("quota-namespace"), field_manager=EXEMPT)
-    has_default = ctx.experiment.get_settings("quota").default_quota
+    has_default = has_default_quota(ctx.experiment.unplaced or ctx.experiment)
     with _borrow_namespaces(ctx, own_namespaces):
         if has_default:
             for namespace in by_namespace:
@@ -331,6 +350,7 @@ def tables(answers: QuotaAnswers, labels: Labels) -> list[Table]:
                 "Creation",
                 tones.get(real, ""),
                 subject=TableSubject(name, "answer of the quota"),
+                shows=Shown(name, ("answer",)),
             ),
             Entry((label,), dry, "Dry run", tones.get(dry, ""), is_default=dry == real),
         ]
@@ -373,7 +393,7 @@ def _plan_additions(experiment: Experiment) -> list[Addition]:
         return []
     classes = {name: classify(experiment.render_spec(name), Behaviour.FIXED) for name in pods(experiment)}
     refused = [name for name, qos in classes.items() if qos == BEST_EFFORT]
-    return [Addition(decision=decisions.DEFAULT_QUOTA, pods=refused)]
+    return [Addition(decision=DECISION, pods=refused, is_article_quota=True)]
 
 
 def _read_additions(raw: Raw, answers: QuotaAnswers) -> list[Addition]:
@@ -391,7 +411,7 @@ def _read_additions(raw: Raw, answers: QuotaAnswers) -> list[Addition]:
     if decided and any(free < len(decided) for free in _count_free_places(raw)):
         order = plan.get("cases") or [*decided, *answers.pods]
         decided += dropwhile(lambda name: name not in decided, order)
-    return [Addition(decision=decisions.DEFAULT_QUOTA, pods=decided)]
+    return [Addition(decision=DECISION, pods=decided, is_article_quota=True)]
 
 
 def _count_free_places(raw: Raw) -> Iterator[Fraction]:
@@ -418,6 +438,7 @@ STAGE = Stage(
         override=lambda experiment, name: {"scheduled": False},
         plan_additions=_plan_additions,
         read_additions=_read_additions,
+        read_states=lambda raw, answers: {"": read_state(raw["pods-after.json"], is_own=lambda pod: True)},
     ),
     manifests=manifests,
     seconds=lambda experiment, options: 5.0,

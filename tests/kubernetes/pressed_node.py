@@ -7,8 +7,7 @@ import math
 from unittest.mock import Mock
 
 from lab.core.formatting import MIB
-from lab.experiment.schema import NAMESPACE
-from lab.experiment.substitution.table import NODE
+from lab.experiment.schema import NAMESPACE, NODE
 from lab.nodes import page_cache
 from lab.nodes.host import Completed
 

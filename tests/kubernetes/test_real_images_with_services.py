@@ -8,10 +8,10 @@ from pathlib import Path
 
 import pytest
 
+from lab.experiment.isolation import find_node_access
 from lab.nodes.host import Deadline, wait_until
 from lab.nodes.local.network import LOCAL_ADDRESS, NODE_ADDRESS
 from lab.preparation.images.admission_policy import NETWORK_REASON, REASON
-from lab.preparation.images.isolation import find_node_access
 from tests.kubernetes.conftest import PATIENCE_S
 from tests.kubernetes.kept import IMAGE, build_pod, build_service, keep_cluster
 

@@ -142,23 +142,34 @@ def test_a_step_that_ends_before_the_evictions_do_cannot_show_survival(tmp_path,
     assert ['until = "60 s"' in line for line in warnings] == [True] * is_warned
 
 
-def test_the_verdict_repeats_the_warning_about_the_hog():
-    assert "once = true" in judge_one("eviction", "len(orders[0]) < 5", read_capture("eviction")).warning
+@pytest.mark.parametrize(
+    ("text", "is_decided"),
+    [
+        ("len(orders[0]) < 5", True),
+        ("'ctl' in orders[0]", True),
+        ("'be' in orders[0][:1]", False),
+        ("orders[0][0] == 'be'", False),
+    ],
+)
+def test_a_verdict_that_the_hog_decides_is_unknown(text, is_decided):
+    judgement = judge_one("eviction", text, read_capture("eviction"))
+    assert ("once = true" in judgement.stand_in) == is_decided
+    assert (judgement.verdict is Verdict.UNKNOWN) == is_decided
 
 
 @pytest.mark.parametrize(
-    ("hard", "pod", "is_warned"),
+    ("hard", "pod", "is_decided"),
     [("", "be", False), ("10", "be", True), ("10", "ctl-burstable", False), ("5", "plr-burstable", True)],
 )
-def test_a_verdict_says_if_the_default_quota_decided_it_beside_another(hard, pod, is_warned):
+def test_a_verdict_says_if_the_default_quota_decided_it_beside_another(hard, pod, is_decided):
     raw = read_capture("quota")
     limit = {"hard": {"pods": hard}}
     quota = {"metadata": {"name": "team"}, "spec": limit, "status": {**limit, "used": {"pods": "5"}}}
     for file in ("quota.json", "quota-after.json") if hard else ():
         raw[file] = json.dumps({"items": [json.loads(raw[file]), quota]})
     judgement = judge_one("quota", f"pods['{pod}'].answer == 'admitted'", raw)
-    assert judgement.verdict is not Verdict.UNKNOWN
-    assert ("default_quota = false" in judgement.warning) == is_warned
+    assert (judgement.verdict is Verdict.UNKNOWN) == is_decided
+    assert ("default_quota" in judgement.stand_in) == is_decided
 
 
 def test_the_error_gives_the_short_names_of_the_eviction_stage(tmp_path):

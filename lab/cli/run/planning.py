@@ -197,7 +197,7 @@ def list_node_commands(plan: Plan, lab: Lab) -> list[str]:
 
 
 def _describe_node_access(plan: Plan, lab: Lab) -> list[str]:
-    from lab.preparation.images.isolation import list_unchecked_settings
+    from lab.experiment.isolation import list_unchecked_settings
 
     reach = "this machine and its network" if lab.provider.is_local else "its network"
     settings = list_unchecked_settings(lab.experiment, with_steps=_has_steps(plan))

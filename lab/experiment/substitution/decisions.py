@@ -1,25 +1,51 @@
 """The measured values that the rows of the substitution table decide, and what the user can do about it.
 
-A value is ``OWNER.NAME``: the name in claims, after ``container``, ``pod``, ``step`` or, for the rest, ``stage``.
-``OWNER.len(NAME)`` stands for how many and which pods a list has, as opposed to their order.
-
 A row *decides* a value if the value may be different without that row. For example, removing a readiness probe decides
-``pod.ready``, so :mod:`lab.claims.caveats` warns about a claim that reads it.
+``pod.ready``, so a verdict that reads it is UNKNOWN. See :mod:`lab.claims.stand_ins`.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 
 from lab.experiment.substitution.edited import EditedPod, SubstitutionEffect
-from lab.manifest.workloads import get_mapping, list_mappings
-from lab.rules.cgroups import UNITS
+from lab.experiment.substitution.needs import find_references
+from lab.experiment.substitution.scheduling import is_constrained
+from lab.experiment.substitution.values import (
+    ADDRESS,
+    ANSWER,
+    COMMAND,
+    CONTAINER_SETTINGS,
+    EVICTIONS,
+    EXISTENCE,
+    EXIT,
+    FROM_RESOURCES,
+    OOM_KILLS,
+    ORDERS,
+    OUTCOME,
+    PHASE,
+    QUOTA,
+    READINESS,
+    RESTARTS,
+    RUNNING,
+    SCHEDULING,
+    SHORTAGE,
+    SHUTDOWN,
+    STARTED,
+    USAGE,
+    WRITE,
+)
+from lab.manifest.workloads import get_mapping
+
+Condition = Callable[[EditedPod], bool]
+USE_REAL_IMAGES = "set real_images = true in [node]"
+ONLY_A_CLUSTER = "only a cluster can tell"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Decision:
-    """Values that a row decides. ``action`` follows the words "the lab".
+    """Values that a stand-in decides. ``action`` follows the words "the lab".
 
     ``applies`` is asked once for each container that notices the row, with a pod that has only this container.
     """
@@ -27,73 +53,67 @@ class Decision:
     values: frozenset[str]
     action: str
     remedy: str
-    applies: Callable[[EditedPod], bool] = lambda pod: True
+    applies: Condition = lambda pod: True
+    needs_node: bool = True
+    """Whether it decides nothing about a pod that the scheduler or the kubelet has kept off the node."""
+    ends_with_load: bool = False
+    """Whether it decides nothing about a container with a load, which is the user's choice of a program."""
 
     def list_containers(self, pod: EditedPod, effect: SubstitutionEffect) -> list[str]:
         """Return the containers through which a row with this effect decides the values."""
-        reached = [name for name in pod.container_names if effect.reaches(name)]
-        return [name for name in reached if self.applies(pod.select_container(name))]
+        if self.needs_node and not pod.state.is_on_node:
+            return []
+        reached = {name: pod.select_container(name) for name in pod.container_names if effect.reaches(name)}
+        return [name for name, part in reached.items() if self._applies_to(part)]
+
+    def _applies_to(self, container: EditedPod) -> bool:
+        return self.applies(container) and not (self.ends_with_load and container.has_load)
 
 
-def _name(owner: str, *names: str) -> frozenset[str]:
-    return frozenset(f"{owner}.{name}" for name in names)
+def _runs_own_program(pod: EditedPod) -> bool:
+    return "image-and-command" not in pod.effects
 
 
-RESTARTS = _name("pod", "restarts", "events") | _name("container", "restarts")
-EXIT = _name("container", "ended", "reason", "exit_code", "run_s", "previous_log") | _name("pod", "events")
-SHUTDOWN_VALUES = _name("pod", "shutdown_s")
-PHASE = _name("pod", "phase", "reason", "message", "events")
-READINESS = _name("pod", "ready", "events") | _name("container", "ready") | _name("step", "became_ready")
-STARTED = _name("container", "started")
-LOG_VALUES = _name("container", "log", "log_tail", "previous_log")
-COMMAND_VALUES = _name("step", "exit_code", "output", "error_output")
-"""The result of an ``exec`` step."""
-USAGE = _name("pod", "peak_mib") | _name("container", "peak_mib", "throttled_periods")
-OOM_KILLS = _name("step", "killed", "killed_containers") | _name("container", "oom_kills") | _name("stage", "oom_kills")
-EVICTIONS = _name("step", "evicted", "ranked") | _name("stage", "orders", "rankings")
-SCHEDULING = PHASE | _name("step", "preempted", "rejected")
-QUOTA = _name("pod", "answer")
-_SCORES = ("oom_score_adj", "oom_score_adj_all", "oom_score")
-_CGROUP_VALUES = [file.replace(".", "_") for file in UNITS]
-CONTAINER_SETTINGS = _name("pod", "container", *_SCORES) | _name("container", *_SCORES, *_CGROUP_VALUES)
-WRITE = _name("container", "write")
-OUTCOME = RESTARTS | EXIT | PHASE | READINESS | STARTED | LOG_VALUES
-"""What depends on whether a program works."""
-
-USE_REAL_IMAGES = "set real_images = true in [node]"
-USE_YOUR_CLUSTER = "confirm the answer on a cluster that has them"
-
-
-def _affect_programs(
-    action: str, remedy: str, applies: Callable[[EditedPod], bool] = lambda pod: True
-) -> tuple[Decision, ...]:
-    """Declare a change that ``exec`` sees, and that the pod's own program may fail on, but the lab's does not."""
-
-    def applies_to_own_program(pod: EditedPod) -> bool:
-        runs_own_program = "image-and-command" not in pod.effects
-        return runs_own_program and applies(pod)
-
+def _affect_programs(action: str, remedy: str, applies: Condition = lambda pod: True) -> tuple[Decision, ...]:
+    """Declare a change that ``exec`` sees, and that the pod's own program may notice, but the lab's does not."""
     return (
-        Decision(values=COMMAND_VALUES, action=action, remedy=remedy, applies=applies),
-        Decision(values=OUTCOME, action=action, remedy=remedy, applies=applies_to_own_program),
+        Decision(values=COMMAND, action=action, remedy=remedy, applies=applies),
+        Decision(
+            values=OUTCOME, action=action, remedy=remedy, applies=lambda pod: _runs_own_program(pod) and applies(pod)
+        ),
     )
 
 
-def _remove_from_containers(what: str, path: tuple[str, ...], values: frozenset[str]) -> Decision:
+def _cause_failures(action: str, remedy: str, applies: Condition = lambda pod: True) -> tuple[Decision, ...]:
+    """Declare the lack of something that a program may need. A program that works has not needed it."""
+
+    def has_failed(pod: EditedPod) -> bool:
+        return pod.state.has_failed and _runs_own_program(pod) and applies(pod)
+
+    def has_failed_command(pod: EditedPod) -> bool:
+        return pod.state.has_failed_command and applies(pod)
+
+    return (
+        Decision(values=COMMAND, action=action, remedy=remedy, applies=has_failed_command),
+        Decision(values=OUTCOME, action=action, remedy=remedy, applies=has_failed),
+    )
+
+
+def _remove(
+    what: str,
+    path: str,
+    values: frozenset[str],
+    applies: Condition = lambda pod: True,
+    *,
+    ends_with_load: bool = False,
+) -> Decision:
     return Decision(
         values=values,
         action=f"removes the {what} of {{pods}}",
         remedy=USE_REAL_IMAGES,
-        applies=lambda pod: pod.sets(*path),
+        applies=lambda pod: pod.sets(*path.split(".")) and applies(pod),
+        ends_with_load=ends_with_load,
     )
-
-
-def _has_host_port(pod: EditedPod) -> bool:
-    for container in pod.containers:
-        for port in list_mappings(container, "ports"):
-            if port.get("hostPort") or pod.original.get("hostNetwork"):
-                return True
-    return False
 
 
 def _has_lost_grace_period(pod: EditedPod) -> bool:
@@ -101,21 +121,21 @@ def _has_lost_grace_period(pod: EditedPod) -> bool:
     return bool(pod.original.get(key) != 0 and pod.substituted.get(key) == 0)
 
 
-def _has_lost_hostname(pod: EditedPod) -> bool:
-    if not pod.original.get("hostname"):
-        return False
-    return bool(pod.substituted.get("hostNetwork") != pod.original.get("hostNetwork"))
+def _has_lost_network(pod: EditedPod) -> bool:
+    return bool(pod.substituted.get("hostNetwork") and not pod.original.get("hostNetwork"))
 
 
-def _has_lost_restarts(pod: EditedPod) -> bool:
+def _has_lost_restart(pod: EditedPod) -> bool:
     if all(container.get("restartPolicy") for container in pod.containers):
         return False
-    return bool(pod.substituted.get("restartPolicy") == "Never")
+    return pod.substituted.get("restartPolicy") == "Never" and not pod.state.exited.isdisjoint(pod.container_names)
 
 
-def _has_own_account(pod: EditedPod) -> bool:
-    account = pod.original.get("serviceAccountName", "default")
-    return account != "default" or "service-account" in pod.effects
+def _has_lost_objects(pod: EditedPod) -> bool:
+    """Return whether the pod has required a ConfigMap or a Secret that it no longer refers to."""
+    kept = {(kind, name) for kind, name, _ in find_references(pod.substituted)}
+    required = {(kind, name) for kind, name, source in find_references(pod.original) if not source.get("optional")}
+    return not required <= kept
 
 
 def _has_own_runtime(pod: EditedPod) -> bool:
@@ -140,133 +160,182 @@ def _limits_ephemeral_storage(pod: EditedPod) -> bool:
     return pod.sets("resources", "limits", "ephemeral-storage")
 
 
-def _decide_runtime(action: str, applies: Callable[[EditedPod], bool] = lambda pod: True) -> tuple[Decision, ...]:
+def _decide_runtime(action: str, applies: Condition) -> tuple[Decision, ...]:
     """A sandboxed runtime has its own kernel, which holds the containers' cgroups and processes."""
-    remedy = "confirm the answer on a cluster with that runtime"
-    decision = Decision(values=CONTAINER_SETTINGS | USAGE | OOM_KILLS, action=action, remedy=remedy, applies=applies)
-    return (decision, *_affect_programs(action, remedy, applies))
+    values = CONTAINER_SETTINGS | USAGE | OOM_KILLS
+    decision = Decision(values=values, action=action, remedy=ONLY_A_CLUSTER, applies=applies)
+    return (decision, *_affect_programs(action, ONLY_A_CLUSTER, applies))
+
+
+def _omit_reference(
+    kind: str, field: str, row: str, of_answer: frozenset[str], on_node: frozenset[str]
+) -> tuple[Decision, ...]:
+    """Declare that a pod loses its reference to an object. The API server refuses a pod whose object is absent."""
+
+    def applies(pod: EditedPod) -> bool:
+        return any(name.startswith(field) for name in pod.effects[row].names)
+
+    action = f"runs {{pods}} without the {kind}"
+    remedy = f"add the {kind} to manifests/"
+    return (
+        Decision(values=ANSWER | of_answer, action=action, remedy=remedy, applies=applies, needs_node=False),
+        Decision(values=RUNNING | on_node, action=action, remedy=remedy, applies=applies),
+    )
 
 
 NOTHING: tuple[Decision, ...] = ()
-DEFAULT_ACCOUNT = _affect_programs(
-    "gives {pods} the token of the default ServiceAccount",
-    "add the ServiceAccount to manifests/",
-    lambda pod: pod.substituted.get("automountServiceAccountToken") is not False,
-)
-PRIORITY = (
-    Decision(
-        values=EVICTIONS | QUOTA | _name("step", "preempted") | _name("stage", "critical_last"),
-        action="removes the priorityClassName of {pods}",
-        remedy="add the PriorityClass to manifests/",
-        applies=lambda pod: "priorityClassName" in pod.effects["priority-class"].names,
+ACCOUNT = (
+    *_omit_reference("ServiceAccount", "serviceAccount", "service-account", frozenset(), frozenset()),
+    *_affect_programs(
+        "runs {pods} without the ServiceAccount",
+        "add the ServiceAccount to manifests/",
+        lambda pod: pod.substituted.get("automountServiceAccountToken") is not False,
     ),
 )
+PRIORITY = _omit_reference(
+    "PriorityClass",
+    "priorityClassName",
+    "priority-class",
+    QUOTA | SCHEDULING,
+    EVICTIONS | SHORTAGE | {"stage.critical_last"},
+)
 RUNTIME = (
-    Decision(
-        values=QUOTA | _name("pod", "pod") | _name("stage", "parents"),
-        action="runs {pods} without the overhead of a RuntimeClass",
-        remedy="add the RuntimeClass to manifests/",
-        applies=lambda pod: "runtimeClassName" in pod.effects["runtime-class"].names,
+    *_omit_reference(
+        "RuntimeClass", "runtimeClassName", "runtime-class", QUOTA, frozenset({"pod.pod", "stage.parents"})
     ),
     *_decide_runtime("runs {pods} on runc", _has_own_runtime),
 )
 HANDLER_DECISION = _decide_runtime("runs {pods} on runc", lambda pod: pod.effects["runtime-handler"].names != ("runc",))
+_REPLACE_PROGRAM = "replaces the program of {pods}"
 PROGRAM = (
     Decision(
-        values=OUTCOME | SHUTDOWN_VALUES | COMMAND_VALUES | USAGE | OOM_KILLS | _name("step", "evicted", "ranked"),
-        action="replaces the program of {pods}",
+        values=OUTCOME | SHUTDOWN | USAGE | OOM_KILLS | SHORTAGE | (EVICTIONS - ORDERS),
+        action=_REPLACE_PROGRAM,
         remedy=USE_REAL_IMAGES,
-        applies=lambda pod: pod.has_program and not pod.has_load,
+        applies=lambda pod: pod.has_program,
+        ends_with_load=True,
+    ),
+    Decision(
+        values=EXISTENCE,
+        action=_REPLACE_PROGRAM,
+        remedy=USE_REAL_IMAGES,
+        applies=lambda pod: pod.has_program and pod.state.may_linger,
+        ends_with_load=True,
+    ),
+    # A command sees the processes and files of the program.
+    Decision(
+        values=COMMAND,
+        action=_REPLACE_PROGRAM,
+        remedy=USE_REAL_IMAGES,
+        applies=lambda pod: pod.has_program and not pod.has_real_image,
+        ends_with_load=True,
+    ),
+    Decision(
+        values=COMMAND,
+        action="replaces the image of {pods}",
+        remedy=USE_REAL_IMAGES,
+        applies=lambda pod: pod.has_real_image,
     ),
     # The eviction stages cannot run real images.
     Decision(
-        values=_name("stage", "orders", "rankings"),
-        action="replaces the program of {pods}",
-        remedy="set memory_mib in cases.toml to what the program uses",
+        values=ORDERS,
+        action=_REPLACE_PROGRAM,
+        remedy=f"{ONLY_A_CLUSTER}. To assume how much memory the program uses, set memory_mib in cases.toml",
         applies=lambda pod: pod.has_program and not pod.has_load,
     ),
-    Decision(
-        values=COMMAND_VALUES,
-        action="replaces the image of {pods}",
-        remedy=USE_REAL_IMAGES,
-        applies=lambda pod: pod.has_real_image and pod.has_load,
-    ),
 )
-GRACE_PERIOD = (
-    Decision(
-        values=SHUTDOWN_VALUES,
+
+
+def _lose_grace_period(values: frozenset[str], applies: Condition) -> Decision:
+    return Decision(
+        values=values,
         action="gives {pods} a grace period of 0",
-        remedy="set terminationGracePeriodSeconds in the manifest",
-        applies=_has_lost_grace_period,
-    ),
+        remedy="set terminationGracePeriodSeconds in the manifest (the default is 30)",
+        applies=lambda pod: _has_lost_grace_period(pod) and applies(pod),
+    )
+
+
+GRACE_PERIOD = (
+    _lose_grace_period(SHUTDOWN, lambda pod: True),
+    _lose_grace_period(OUTCOME | COMMAND, lambda pod: pod.state.is_stopping),
+    _lose_grace_period(EXISTENCE, lambda pod: pod.state.may_linger),
 )
 DEFAULT_DECISIONS = (
     *GRACE_PERIOD,
     Decision(
-        values=COMMAND_VALUES,
-        action="gives {pods} the node's hostname",
-        remedy=USE_REAL_IMAGES,
-        applies=_has_lost_hostname,
+        values=ADDRESS,
+        action="gives {pods} the node's network",
+        remedy="add an `exec` step that enters the pod",
+        applies=_has_lost_network,
     ),
+    # Up to release 0.19, this row also applied to a pod that an exec step entered.
+    Decision(values=COMMAND, action="gave {pods} the node's network, and no API token", remedy="measure again"),
 )
 RESTART_POLICY = (
     Decision(
-        values=RESTARTS,
+        values=RESTARTS | RUNNING,
         action="gives {pods} restartPolicy: Never",
-        remedy="set restartPolicy in the manifest",
-        applies=_has_lost_restarts,
+        remedy="set restartPolicy in the manifest (the default is Always)",
+        applies=_has_lost_restart,
     ),
 )
 PROBES_AND_HOOKS = (
-    _remove_from_containers("liveness probe", ("livenessProbe",), OUTCOME),
-    _remove_from_containers("readiness probe", ("readinessProbe",), READINESS),
+    _remove("liveness probe", "livenessProbe", OUTCOME, ends_with_load=True),
+    _remove("readiness probe", "readinessProbe", READINESS),
+    _remove("startup probe", "startupProbe", READINESS | STARTED),
     # A sidecar that has not started holds up the other containers, also at shutdown.
-    _remove_from_containers("startup probe", ("startupProbe",), OUTCOME | SHUTDOWN_VALUES),
+    _remove("startup probe", "startupProbe", OUTCOME | SHUTDOWN, ends_with_load=True),
     # The kubelet does not stop a pod while its postStart hook runs.
-    _remove_from_containers("postStart hook", ("lifecycle", "postStart"), OUTCOME | COMMAND_VALUES | SHUTDOWN_VALUES),
-    _remove_from_containers("preStop hook", ("lifecycle", "preStop"), SHUTDOWN_VALUES | EXIT),
+    _remove("postStart hook", "lifecycle.postStart", OUTCOME | COMMAND | SHUTDOWN),
+    _remove("preStop hook", "lifecycle.preStop", SHUTDOWN),
+    _remove("preStop hook", "lifecycle.preStop", EXIT | PHASE, lambda pod: pod.state.is_stopping),
+    _remove("preStop hook", "lifecycle.preStop", EXISTENCE, lambda pod: pod.state.may_linger),
 )
+_OMIT_OBJECTS = "runs {pods} without some ConfigMaps or Secrets"
+_ADD_OBJECTS = "add them to manifests/"
+_LOST_OBJECTS = Decision(values=RUNNING | COMMAND, action=_OMIT_OBJECTS, remedy=_ADD_OBJECTS, applies=_has_lost_objects)
 VARIABLES = (
+    _LOST_OBJECTS,
     Decision(
-        values=COMMAND_VALUES,
+        values=COMMAND,
         action="removes variables of {pods}",
-        remedy=f"add their ConfigMaps and Secrets to manifests/, or for PATH {USE_REAL_IMAGES}",
+        remedy=USE_REAL_IMAGES,
+        applies=lambda pod: not _has_lost_objects(pod),
     ),
 )
 VOLUME_DECISIONS = (
+    _LOST_OBJECTS,
     Decision(
-        values=COMMAND_VALUES,
+        values=COMMAND,
         action="removes volumes or mounts of {pods}",
-        remedy="use an emptyDir, or add their ConfigMaps and Secrets to manifests/",
+        remedy=ONLY_A_CLUSTER,
+        applies=lambda pod: not _has_lost_objects(pod),
     ),
 )
-NETWORK = (
-    Decision(
-        values=SCHEDULING, action="removes the host ports of {pods}", remedy=USE_REAL_IMAGES, applies=_has_host_port
-    ),
-    Decision(
-        values=COMMAND_VALUES,
-        action="removes hostUsers or hostnameOverride from {pods}",
-        remedy=USE_REAL_IMAGES,
-        applies=lambda pod: pod.effects["network"].names != ("ports",),
-    ),
-)
-USER = (
-    Decision(values=COMMAND_VALUES | WRITE, action="runs {pods} as user 65534", remedy="set runAsUser in the manifest"),
-)
+USER = (Decision(values=COMMAND | WRITE, action="runs {pods} as user 65534", remedy="set runAsUser in the manifest"),)
 PAGE_CACHE = (
     Decision(
-        values=COMMAND_VALUES | WRITE,
+        values=COMMAND | WRITE,
         action="runs {pods} as root with a writable root filesystem",
         remedy="remove file_mib from the load",
     ),
 )
-PROFILES = _affect_programs("removes the security profiles of {pods}", USE_YOUR_CLUSTER)
+PROFILES = _affect_programs("removes the security profiles of {pods}", ONLY_A_CLUSTER)
+_REMOVE_CONSTRAINTS = "removes the scheduling constraints of {pods}"
 PLACEMENT = (
     Decision(
         values=SCHEDULING,
-        action="removes the scheduling constraints of {pods}",
-        remedy="apply the manifest with kubectl after `lab try --keep`",
+        action=_REMOVE_CONSTRAINTS,
+        remedy=ONLY_A_CLUSTER,
+        applies=lambda pod: is_constrained(pod.original, pod.state),
+    ),
+    # The kubelet rejects a pod that the scheduler would leave Pending.
+    Decision(
+        values=SCHEDULING,
+        action="removes the nodeName of {pods}",
+        remedy="replace it with bound = true in cases.toml",
+        applies=lambda pod: bool(pod.original.get("nodeName")) and not pod.substituted.get("nodeName"),
+        needs_node=False,
     ),
 )
 _PROVIDE_DEVICES = "provide them with a program in [node], and define any resource claims in manifests/"
@@ -274,92 +343,63 @@ DEVICES = (
     Decision(values=SCHEDULING, action="removes the devices of {pods}", remedy=_PROVIDE_DEVICES),
     *_affect_programs("removes the devices of {pods}", _PROVIDE_DEVICES),
 )
+_BYPASS_SCHEDULER = "starts {pods} without the scheduler or devices"
 DEVICE_QUOTA = (
-    Decision(values=SCHEDULING, action="starts {pods} without the scheduler or devices", remedy=_PROVIDE_DEVICES),
-    *_affect_programs("starts {pods} without the scheduler or devices", _PROVIDE_DEVICES),
+    Decision(values=SCHEDULING, action=_BYPASS_SCHEDULER, remedy=_PROVIDE_DEVICES, needs_node=False),
+    *_affect_programs(_BYPASS_SCHEDULER, _PROVIDE_DEVICES),
 )
-TOKEN = _affect_programs(
-    "gives {pods} no API token", "set automountServiceAccountToken in the manifest", _has_own_account
+TOKEN = _cause_failures("gave {pods} no API token", "measure again")
+NO_API_ACCESS = _cause_failures("keeps {pods} from the API server", ONLY_A_CLUSTER)
+_ANY_USER = Decision(
+    values=OUTCOME,
+    action="lets any user write to the volumes of {pods}",
+    remedy="set fsGroup in the manifest",
+    applies=_may_lack_write_access,
 )
-NO_API_ACCESS = _affect_programs(
-    "keeps {pods} from the API server", "apply the manifest with kubectl after `lab try --keep`"
-)
-_REPLACE_NEW_VOLUMES = "replaces the new volumes of {pods} with an emptyDir"
-NEW_VOLUMES = (
-    Decision(values=COMMAND_VALUES | _name("step", "evicted"), action=_REPLACE_NEW_VOLUMES, remedy=USE_YOUR_CLUSTER),
-    Decision(values=OUTCOME, action=_REPLACE_NEW_VOLUMES, remedy=USE_YOUR_CLUSTER, applies=_limits_ephemeral_storage),
-    Decision(
-        values=OUTCOME,
-        action="loses the data in the volumes of {pods} when the pod is deleted",
-        remedy=USE_YOUR_CLUSTER,
-        applies=lambda pod: pod.is_recreated,
-    ),
-    Decision(
-        values=OUTCOME,
-        action="lets any user write to the volumes of {pods}",
-        remedy="set fsGroup in the manifest",
-        applies=_may_lack_write_access,
-    ),
-)
-STORAGE = (
-    Decision(
-        values=OUTCOME | COMMAND_VALUES | _name("step", "evicted"),
-        action="replaces the persistent volumes of {pods} with an emptyDir",
-        remedy=USE_YOUR_CLUSTER,
-    ),
-)
-MISSING_OBJECTS = _affect_programs("runs {pods} without some ConfigMaps or Secrets", "add them to manifests/")
-HOSTS = _affect_programs("cannot provide some hosts for {pods}", "add them to manifests/, each as a pod and a Service")
+
+
+def _replace_volumes(action: str) -> tuple[Decision, ...]:
+    return (
+        Decision(values=COMMAND, action=action, remedy=ONLY_A_CLUSTER),
+        Decision(
+            values=OUTCOME | {"step.evicted"}, action=action, remedy=ONLY_A_CLUSTER, applies=_limits_ephemeral_storage
+        ),
+        Decision(
+            values=OUTCOME,
+            action="loses the data in the volumes of {pods} when the pod is deleted",
+            remedy=ONLY_A_CLUSTER,
+            applies=lambda pod: pod.state.is_recreated,
+        ),
+        _ANY_USER,
+    )
+
+
+_REPLACE_STORAGE = "replaces the persistent volumes of {pods} with an emptyDir"
+NEW_VOLUMES = _replace_volumes("replaces the new volumes of {pods} with an emptyDir")
+STORAGE = (*_replace_volumes(_REPLACE_STORAGE), *_cause_failures(_REPLACE_STORAGE, ONLY_A_CLUSTER))
+MISSING_OBJECTS = _affect_programs(_OMIT_OBJECTS, _ADD_OBJECTS)
+HOSTS = _cause_failures("cannot provide some hosts for {pods}", "add them to manifests/, each as a pod and a Service")
+NO_CLUSTER_DNS = _cause_failures("cannot provide Services or DNS for {pods} on this node", ONLY_A_CLUSTER)
 EARLY_EVICTION = (
     Decision(
         values=PHASE | EVICTIONS,
         action="measures the volumes of {pods} more often than a stock kubelet",
-        remedy="apply the pod to a cluster from --keep without --real-images, whose kubelet is stock",
+        remedy=ONLY_A_CLUSTER,
     ),
 )
-_FROM_RESOURCES = _name("pod", "status_class", "cgroup_class", "qos", "slice", "pod", "cores") | _name("stage", "ratio")
-_SET_NAMESPACES = "set metadata.namespace in both manifests"
 ASSUMED_POLICIES = (
     Decision(
-        values=_FROM_RESOURCES | CONTAINER_SETTINGS | EVICTIONS | OOM_KILLS | QUOTA,
-        action="puts {pods} in the namespace of a LimitRange",
-        remedy=_SET_NAMESPACES,
+        values=FROM_RESOURCES | CONTAINER_SETTINGS | EVICTIONS | OOM_KILLS | QUOTA,
+        action="put {pods} in the namespace of a LimitRange",
+        remedy="measure again",
         applies=lambda pod: "LimitRange" in pod.effects["namespace"].names,
+        needs_node=False,
     ),
     Decision(
         values=QUOTA,
-        action="puts {pods} in the namespace of a ResourceQuota",
-        remedy=_SET_NAMESPACES,
+        action="put {pods} in the namespace of a ResourceQuota",
+        remedy="measure again",
         applies=lambda pod: "ResourceQuota" in pod.effects["namespace"].names,
+        needs_node=False,
     ),
-)
-_ONE_POD = Decision(
-    values=QUOTA,
-    action="charges the quota only one pod for each workload",
-    remedy="to see whether all are admitted, apply the manifests with kubectl after `lab try --keep`",
-)
-OWN_REPLICAS = (_ONE_POD,)
-OTHER_REPLICAS = (replace(_ONE_POD, values=QUOTA | _FROM_RESOURCES | CONTAINER_SETTINGS),)
-
-# What a stage adds around the pods.
-DEFAULT_QUOTA = Decision(
-    values=QUOTA,
-    action="adds the article's quota against BestEffort pods",
-    remedy="set stages.quota.default_quota = false in cases.toml",
-)
-HOG = Decision(
-    values=_name("stage", "len(orders)", "len(spared)"),
-    action="takes back the memory that each eviction frees",
-    remedy='to see which pods survive a shortage, use a `press` step with once = true and until = "60 s"',
-)
-PRESS = Decision(
-    values=_name("step", "len(evicted)"),
-    action=HOG.action,
-    remedy='to see which pods survive a shortage, add once = true to `press`, with until = "60 s"',
-)
-PRESSED_PODS = replace(PRESS, values=PHASE | READINESS | _name("container", "ended", "reason"))
-EARLY_END = Decision(
-    values=PRESS.values | PRESSED_PODS.values,
-    action="ends the `press` step while the kubelet may still be evicting",
-    remedy='to see which pods survive the shortage, give the step until = "60 s"',
 )

@@ -3,16 +3,18 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, replace
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import dataclass, field, replace
 
 from lab.core.model import JSON
 from lab.experiment.loads import build_command
 from lab.experiment.schema import Load
+from lab.experiment.substitution.pod_state import PodState
 from lab.manifest.workloads import Object, get_mapping, list_containers, list_mappings
 
 IMAGE = "lab.local/busybox:1"
-_PLACEHOLDER = re.compile(r"(.|any|app|image|none|placeholder|unused)(:.*)?")
+_PLACEHOLDER = re.compile(r".|any|app|image|none|placeholder|unused")
+"""The names of images that stand for none. With a tag, as in ``app:dev``, such a name is that of a real image."""
 _RESERVED_REGISTRY = re.compile(r"([^/]+\.)?(example(\.com|\.net|\.org)?|invalid)(:\d+)?/")
 """The domains that RFC 2606 reserves for examples."""
 
@@ -40,8 +42,9 @@ class EditedPod:
     original: JSON
     substituted: JSON
     effects: Mapping[str, SubstitutionEffect]
-    is_recreated: bool = False
-    """Whether an earlier pod of this name has run, whose data a persistent volume would have kept."""
+    loaded: Collection[str] = ()
+    """The containers for which cases.toml has a load, even one that does nothing, such as ``busy = 0``."""
+    state: PodState = field(default_factory=PodState)
 
     @property
     def container_names(self) -> list[str]:
@@ -67,6 +70,8 @@ class EditedPod:
     @property
     def has_load(self) -> bool:
         """Whether the experiment gives any container a load."""
+        if any(name in self.loaded for name in self.container_names):
+            return True
         idle = build_command(Load())
         for container in list_mappings(self.substituted, "containers"):
             if container.get("command") != idle:

@@ -146,7 +146,7 @@ NO_SERVICES = Substitution(
     id="no-services",
     name="Services and DNS",
     reason="the node could not run kube-proxy and CoreDNS, so the Services of the input do not work",
-    decides=decisions.HOSTS,
+    decides=decisions.NO_CLUSTER_DNS,
 )
 """Applies to every pod if the node turns out to lack them."""
 

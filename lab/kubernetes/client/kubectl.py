@@ -10,8 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 from lab.core.formatting import keep_end
 from lab.core.model import JSON, CommandError, ParseError
-from lab.experiment.schema import NAMESPACE
-from lab.experiment.substitution.table import NODE
+from lab.experiment.schema import NAMESPACE, NODE
 from lab.kubernetes.client.replies import Reply
 from lab.kubernetes.client.responses import LOG_STATUS, Response, is_rejection, list_error_statuses
 from lab.kubernetes.client.status import Status, read_status

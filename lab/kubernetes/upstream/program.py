@@ -9,7 +9,7 @@ from filelock import FileLock
 
 from lab.core.model import NodeError, UsageError
 from lab.experiment.program import Program
-from lab.experiment.substitution.table import NODE
+from lab.experiment.schema import NODE
 from lab.kubernetes.binaries import build
 from lab.kubernetes.contract import PROJECT_FOLDER, Cluster
 from lab.nodes import journal

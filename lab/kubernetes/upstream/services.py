@@ -9,8 +9,8 @@ from collections.abc import Callable, Mapping
 from typing import Any
 
 from lab.core.model import WaitTimeout
+from lab.experiment.schema import NODE
 from lab.experiment.services import DOMAIN
-from lab.experiment.substitution.table import NODE
 from lab.kubernetes.client.kubectl import Kubectl
 from lab.kubernetes.health.component_log import explain_delay
 from lab.kubernetes.health.node_check import read_log

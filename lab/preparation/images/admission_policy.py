@@ -13,11 +13,11 @@ import json
 from dataclasses import dataclass
 
 from lab.core.model import JSON
+from lab.experiment.isolation import CAPABILITIES
 from lab.kubernetes.client.kubectl import Kubectl
 from lab.kubernetes.upstream.pod_network import SUBNET
 from lab.nodes.host import Deadline, wait_until
 from lab.nodes.local.network import NODE_ADDRESS
-from lab.preparation.images.isolation import CAPABILITIES
 
 API_VERSION = "admissionregistration.k8s.io/v1"
 REFUSAL_ADVICE = "remove it, or keep a cluster without --real-images"

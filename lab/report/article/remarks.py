@@ -6,12 +6,13 @@ from collections.abc import Sequence
 
 from lab.claims.expressions import evaluate_condition
 from lab.claims.language import Claim, evaluate_effect
+from lab.core.formatting import join_with_and
 from lab.core.model import Cell
 from lab.report import article_claims as article
 from lab.report import article_values
 from lab.report.analysis import PLACEHOLDER, Analysis
 from lab.report.article.findings import SHARE_NOISE, TOLERANCE, TOPICS, FindingRow, list_findings
-from lab.report.versions import join_with_and, name_cells
+from lab.report.versions import name_cells
 from lab.results.contrast import get_parameters
 from lab.results.reading import Reading
 

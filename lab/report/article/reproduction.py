@@ -6,12 +6,12 @@ from collections.abc import Mapping, Sequence, Set
 from dataclasses import dataclass
 
 from lab.claims.language import applies
-from lab.core.formatting import group_pairs
+from lab.core.formatting import group_pairs, join_with_and
 from lab.core.model import Cell, Verdict
 from lab.report import article_claims as article
 from lab.report import article_values
 from lab.report.analysis import Analysis, get_worst
-from lab.report.versions import join_with_and, name_in_sentence
+from lab.report.versions import name_in_sentence
 from lab.results.reading import Reading
 
 CellsByStage = Mapping[str, Sequence[Cell]]

@@ -15,7 +15,7 @@ from lab.answers.documents import Answers, Source, read_answers
 from lab.core.formatting import count, group_pairs
 from lab.core.model import JSON, UsageError
 from lab.experiment.model import Experiment
-from lab.experiment.substitution.table import NODE
+from lab.experiment.schema import NODE
 from lab.report.article_values import hash_pods
 from lab.report.changes import shared_cores
 from lab.report.changes.quantities import SHARED_CORES, Quantity, classify_change, get_numbers

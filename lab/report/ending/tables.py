@@ -8,14 +8,14 @@ from itertools import product
 from rich.cells import cell_len
 
 from lab.claims.language import Claim
-from lab.core.formatting import count
+from lab.core.formatting import count, join_with_and
 from lab.core.markdown import strip_markup
 from lab.core.model import Verdict
 from lab.report.analysis import WORST_FIRST, Analysis
 from lab.report.article_claims import has_effect_if_missed
 from lab.report.tables.grids import Grid, split
 from lab.report.tables.pivot import build_grids
-from lab.report.versions import join_names, join_with_and, name_exactly
+from lab.report.versions import join_names, name_exactly
 
 WIDTH = 78
 """The usable width of a table in an 80-column terminal."""

@@ -7,9 +7,11 @@ from dataclasses import replace
 from itertools import chain
 from typing import TypeVar, get_args
 
+from lab.claims.language import STAND_IN
 from lab.claims.walk import list_words
 from lab.core.formatting import group_pairs
 from lab.core.model import Cell
+from lab.core.reads import Read
 from lab.report import article_claims as article
 from lab.report import article_values
 from lab.report.analysis import Analysis
@@ -44,7 +46,7 @@ def build_grids(analysis: Analysis, stage: str) -> dict[Section, list[Grid]]:
             if not attempt.is_complete and _has_no_result(table, attempt, analysis):
                 continue
             by_cell = tables.setdefault((table.section, table.index), {})
-            by_cell[attempt.cell] = _add_published(table, stage, points)
+            by_cell[attempt.cell] = _mark_stand_ins(_add_published(table, stage, points), attempt)
     grids: dict[Section, list[Grid]] = {section: [] for section in get_args(Section)}
     for (section, _), by_cell in tables.items():
         grid = merge_tables(by_cell, analysis.group.cells)
@@ -73,6 +75,23 @@ def _add_published(table: Table, stage: str, points: Points) -> Table:
         published = points.get((stage, subject.pod, subject.quantity), ()) if subject else ()
         entries.append(replace(entry, published=tuple(published)))
     return replace(table, entries=entries)
+
+
+def _mark_stand_ins(table: Table, attempt: Reading) -> Table:
+    """Mark the values that have made a verdict UNKNOWN, and show them even if they are unremarkable."""
+    decided = [read for judgement in attempt.judgements for read in judgement.decided]
+    entries = []
+    for entry in table.entries:
+        if _shows_any(entry, decided):
+            entry = replace(entry, text=entry.text + STAND_IN, tone="", is_default=False, measurement=None)
+        entries.append(entry)
+    return replace(table, entries=entries)
+
+
+def _shows_any(entry: Entry, reads: Sequence[Read]) -> bool:
+    if entry.shows:
+        return any(map(entry.shows.includes, reads))
+    return entry.subject is not None and any(read.may_be_of(entry.subject.pod) for read in reads)
 
 
 def _list_tables(analysis: Analysis, name: str, observation: object) -> list[Table]:

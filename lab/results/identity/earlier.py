@@ -16,7 +16,7 @@ from lab.core.model import JSON, Stamp, sha256_json, sha256_text
 from lab.experiment.cases import HELPERS
 from lab.experiment.legacy import restore_pods
 from lab.experiment.model import Experiment
-from lab.experiment.substitution.table import NODE
+from lab.experiment.schema import NODE
 from lab.manifest.numbers import convert_numerals
 from lab.manifest.pods import build_from_template, build_pod
 from lab.manifest.workloads import Workload

@@ -17,6 +17,7 @@ from lab.experiment.model import Experiment
 from lab.experiment.schema import NodeSettings
 from lab.nodes.contract import NodeOptions
 from lab.results.identity import earlier, eviction_threshold, node_setup, recorded
+from lab.results.identity.article_quota import QUOTA_INPUT, has_omitted_quota
 from lab.results.identity.compare import RUN_INPUTS, Identity, IdentityDifference, compare, identify_plan
 from lab.results.identity.revisions import list_missed_changes, mark_changes
 from lab.results.store import Attempt
@@ -100,6 +101,8 @@ def _identify_with_files(attempt: Attempt, experiment: Experiment) -> Identity:
         if name.removeprefix("manifest/") in experiment.cases:
             manifests[name] = digest
     stored = earlier.update_digests(identity.inputs.inputs, manifests, attempt, experiment)
+    if has_omitted_quota(attempt, experiment):
+        del stored[QUOTA_INPUT]
     return replace(identity, inputs=Stamp(inputs=stored), is_edited=not earlier.has_digests(stored, manifests))
 
 

@@ -1,6 +1,7 @@
 """How a stage declares which of the user's pods it runs, and what it adds, such as helper pods or a quota.
 
-The lab uses this declaration for `lab plan`, to check the pod names in CLAIM.md, and to add warnings to verdicts.
+The lab uses this declaration for `lab plan`, to check the pod names in CLAIM.md, and to find the verdicts that rest
+on a stand-in.
 """
 
 from __future__ import annotations
@@ -12,15 +13,16 @@ from typing import Any
 from lab.core.model import Raw
 from lab.experiment.model import Experiment
 from lab.experiment.substitution.decisions import Decision
+from lab.stages.common.cluster_state import States
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Addition:
     """Something that the lab adds to an experiment and that affects measured values, such as its default quota.
 
-    If a prediction in CLAIM.md uses an affected value, its verdict gets a warning.
+    If a prediction in CLAIM.md uses an affected value, its verdict is UNKNOWN.
 
-    * ``decision``: describes the addition, with the text of the warning and the names of the affected values
+    * ``decision``: describes the addition, with the text of the reason and the names of the affected values
     * ``pods``: the names of the affected pods
     * ``steps``: the names of the affected ``[[steps]]`` in cases.toml, or None for all of them
     """
@@ -28,11 +30,13 @@ class Addition:
     decision: Decision
     pods: Collection[str]
     steps: Collection[str] | None = None
+    is_article_quota: bool = False
+    """Whether it is the article's quota, which is no stand-in if the user has asked for it."""
     evictions: int = 0
     """The number of pods that are evicted because the lab fills the node's memory on purpose.
 
-    The prediction "web is evicted" gets a warning that the lab itself caused the eviction. A prediction that gives a
-    list of at least this many pods tests their order, which the kubelet decides. It gets no such warning.
+    The prediction "web is evicted" is UNKNOWN, because the lab itself caused the eviction. A prediction that gives a
+    list of at least this many pods tests their order, which the kubelet decides. It keeps its verdict.
     """
 
 
@@ -120,8 +124,10 @@ class PodUse:
     read_additions: Callable[[Raw, Any], Sequence[Addition]] = lambda raw, observation: ()
     """Returns what the lab had added to the experiment, such as a default quota, when a stored result was measured.
 
-    Reports put a warning on each verdict that such an addition affected.
+    A verdict that such an addition affected is UNKNOWN.
     """
+    read_states: Callable[[Raw, Any], States] = lambda raw, observation: {}
+    """Returns the state of the pods at each moment of a stored measurement. Without it, all count as running."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -9,6 +9,7 @@ from dataclasses import asdict
 from typing import NoReturn
 
 from lab.core.model import NodeError, ParseError, WaitTimeout
+from lab.experiment.substitution.decisions import Decision
 from lab.kubernetes.client.kubectl import parse_object
 from lab.kubernetes.contract import KUBELET_URL
 from lab.kubernetes.kubelet import pressure
@@ -18,6 +19,11 @@ from lab.stages.eviction.crossing import Available, find_miss
 from lab.stages.eviction.headroom import wait_for_sample
 from lab.stages.eviction.threshold import SHORTAGE_MIB, SIGNAL, Threshold
 
+DECISION = Decision(
+    values=frozenset({"stage.len(orders)", "stage.len(spared)"}),
+    action="takes back the memory that each eviction frees",
+    remedy='to see which pods survive a shortage, use a `press` step with once = true and until = "60 s"',
+)
 SPARED_HOLD_S = 30
 """How long the memory pressure continues once only critical pods are left.
 

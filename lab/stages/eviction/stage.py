@@ -17,7 +17,6 @@ from lab.core.formatting import MIB
 from lab.core.model import JSON, NodeError, NodeFault, Raw, UsageError
 from lab.experiment.model import Experiment
 from lab.experiment.schema import NAMESPACE, to_tuple
-from lab.experiment.substitution import decisions
 from lab.kubernetes.contract import ARTICLE_THRESHOLD, KUBELET_VERBOSITY, PRESSURE_TRANSITION_S
 from lab.manifest.workloads import get_mapping
 from lab.nodes import page_cache
@@ -301,11 +300,12 @@ def _plan_hog(stage: str, experiment: Experiment) -> list[Addition]:
     short_names = shorten_names(names)
     specs = {short_names[f"{NAMESPACE}/{name}"]: experiment.render_spec(name) for name in names}
     evictable = [name for name, spec in specs.items() if spec.get("priorityClassName") not in CRITICAL_CLASSES]
-    return [Addition(decision=decisions.HOG, pods=evictable, evictions=len(evictable))]
+    return [Addition(decision=hog.DECISION, pods=evictable, evictions=len(evictable))]
 
 
 def _read_hog(raw: Raw, evictions: Evictions) -> list[Addition]:
-    return [Addition(decision=decisions.HOG, pods=order, evictions=len(order)) for order in evictions.orders or ()]
+    """The hog has taken nothing back before the first eviction."""
+    return [Addition(decision=hog.DECISION, pods=order[1:], evictions=len(order)) for order in evictions.orders or ()]
 
 
 def _declare(stage: str, title: str, choose_params: Callable[[Options], dict[str, Any]]) -> Stage[Evictions]:

@@ -12,10 +12,9 @@ from itertools import groupby
 from rich.table import Table
 from rich.text import Text
 
-from lab.core.formatting import group_pairs, wrap
+from lab.core.formatting import group_pairs, join_with_and, wrap
 from lab.core.texts import printable
 from lab.manifest.workloads import NAMESPACED_KINDS, Workload
-from lab.report.versions import join_with_and
 from lab.rules.cgroups import BURSTABLE, CPU_MAX, MEMORY_MAX, OOM, WEIGHT
 from lab.rules.expected import REGULAR_CONTAINER, Key, PodTree
 from lab.terminal import console

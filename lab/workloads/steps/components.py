@@ -6,8 +6,7 @@ import re
 from dataclasses import replace
 
 from lab.core.model import CommandError, ComponentRefusal
-from lab.experiment.schema import Step
-from lab.experiment.substitution.table import NODE
+from lab.experiment.schema import NODE, Step
 from lab.kubernetes.client.status import read_status
 from lab.kubernetes.health.node_check import start_units
 from lab.kubernetes.kubelet.readback import query_kubelet

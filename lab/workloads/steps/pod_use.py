@@ -5,24 +5,38 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Collection, Mapping, Sequence
+from dataclasses import replace
 from itertools import takewhile
 from typing import Any
 
 from lab.core.model import JSON, Raw
 from lab.experiment.model import Experiment
-from lab.experiment.schema import to_tuple
-from lab.experiment.substitution import decisions
-from lab.experiment.substitution.table import NODE
+from lab.experiment.schema import NODE, to_tuple
+from lab.experiment.substitution import values
+from lab.experiment.substitution.decisions import Decision
 from lab.manifest.workloads import get_mapping, list_containers, list_mappings
 from lab.observe.pods import parse_pod_list
 from lab.stages.common.pod_use import Addition, PodUse
-from lab.workloads.pod_history.timeline import NO_POD, strip_namespace
+from lab.stages.eviction import hog
+from lab.workloads.pod_history.timeline import NO_POD, Kind, strip_namespace
 from lab.workloads.steps.absences import find_absences
 from lab.workloads.steps.observation import StepResults
+from lab.workloads.steps.states import follow_pods
 from lab.workloads.steps.waits import SECONDS
 
 EVICTIONS = re.compile(r"evict(?:ed|ing) (\d+)")
 SNAPSHOT = re.compile(r"\d+-pods\.json")
+PRESS = Decision(
+    values=frozenset({"step.len(evicted)"}),
+    action=hog.DECISION.action,
+    remedy='to see which pods survive a shortage, add once = true to `press`, with until = "60 s"',
+)
+PRESSED_PODS = replace(PRESS, values=values.SURVIVAL)
+EARLY_END = Decision(
+    values=PRESS.values | values.SURVIVAL,
+    action="ends the `press` step while the kubelet may still be evicting",
+    remedy='to see which pods survive the shortage, give the step until = "60 s"',
+)
 
 
 def list_applied(steps: Sequence[JSON]) -> list[str]:
@@ -111,12 +125,12 @@ def _list_hogs(steps: Sequence[JSON], pods: Collection[str]) -> list[Addition]:
         evictions = int(awaited[1]) if awaited else 0
         later = list(takewhile(lambda other: not other.get("press"), steps[position + 1 :]))
         names = [other["name"] for other in (step, *later)]
-        additions.append(Addition(decision=decisions.PRESS, pods=pods, steps=names, evictions=evictions))
+        additions.append(Addition(decision=PRESS, pods=pods, steps=names, evictions=evictions))
         if evictions == 1:
             # The hog has taken nothing back when this step ends.
             names = [] if later and later[0].get("release") else names[1:]
         if names:
-            additions.append(Addition(decision=decisions.PRESSED_PODS, pods=running, steps=names))
+            additions.append(Addition(decision=PRESSED_PODS, pods=running, steps=names))
     return additions
 
 
@@ -127,7 +141,7 @@ def _list_early_ends(steps: Sequence[JSON], pods: Collection[str]) -> list[Addit
         until = step.get("until", "settled")
         if get_mapping(step, "press").get("once") and not SECONDS.fullmatch(until):
             names.append(step["name"])
-    return [Addition(decision=decisions.EARLY_END, pods=pods, steps=names)] if names else []
+    return [Addition(decision=EARLY_END, pods=pods, steps=names)] if names else []
 
 
 def _plan_hogs(experiment: Experiment) -> list[Addition]:
@@ -139,10 +153,12 @@ def _read_hogs(raw: Raw, results: StepResults) -> list[Addition]:
     steps = _read_steps(raw)
     snapshots = [step.snapshot for step in results.steps.values() if step.snapshot]
     pods = {name for snapshot in snapshots for name in snapshot.pods}
-    additions = _list_early_ends(steps, pods)
-    # Without an eviction, there was nothing to take back.
-    if any(snapshot.ranking for snapshot in snapshots):
-        additions += _list_hogs(steps, pods)
+    evicted = [event.pod for snapshot in snapshots for event in snapshot.select(Kind.EVICTING)]
+    # A longer step would not bring back an evicted pod.
+    additions = _list_early_ends(steps, pods - set(evicted))
+    # The hog has taken nothing back before the first eviction.
+    if evicted:
+        additions += _list_hogs(steps, pods - {evicted[0]})
     return additions
 
 
@@ -155,4 +171,5 @@ USE = PodUse(
     read_absences=lambda raw, results: find_absences(raw, _read_steps(raw), results),
     plan_additions=_plan_hogs,
     read_additions=_read_hogs,
+    read_states=lambda raw, results: follow_pods(raw, _read_steps(raw), results),
 )

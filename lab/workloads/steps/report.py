@@ -4,12 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence, Set
 from dataclasses import replace
+from functools import partial
 
 from lab.observe.engine import Engine
 from lab.observe.pods import has_readiness_probes
 from lab.preparation.real_images import UNREPRESENTATIVE
 from lab.rules.cgroups import CPU_MAX, MEMORY_MAX, WEIGHT
-from lab.stages.common.values.tables import Entry, Labels, Table, Tone, format_known, label_pods
+from lab.stages.common.values.tables import Entry, Labels, Shown, Table, Tone, format_known, label_pods
 from lab.stages.kernel import format_file
 from lab.stages.qos_class import choose_tone
 from lab.workloads.pod_history.jvm_kills import explain_jvm_kills
@@ -30,6 +31,13 @@ WITH_MESSAGE = (
     Kind.RESIZE_FAILED,
 )
 MAX_SHOWN_CHARS = 300
+_LISTS = {
+    Kind.OOM_KILL: ("killed", "killed_containers"),
+    Kind.EVICTING: ("evicted",),
+    Kind.PREEMPTED: ("preempted",),
+    Kind.REJECTED: ("rejected",),
+}
+"""The lists of a step that have the pod of an event."""
 
 
 def tables(results: StepResults, labels: Labels, claimed: Set[str] = frozenset()) -> list[Table]:
@@ -73,7 +81,8 @@ def _describe_result(step: StepResult) -> Entry:
     is_routine = result == "accepted" and step.action not in ("apply", "resize", "patch", "exec")
     if step.command and not step.problem:
         result = f"exit code {step.command.exit_code}"
-    return Entry((step.name,), result, "Outcome", tone, is_default=is_routine)
+    shows = Shown("", ("answer", "message", "exit_code", "output", "error_output"), step.name)
+    return Entry((step.name,), result, "Outcome", tone, is_default=is_routine, shows=shows)
 
 
 def _iter_events(results: StepResults, labels: Labels) -> Iterator[Entry]:
@@ -95,7 +104,8 @@ def _iter_events(results: StepResults, labels: Labels) -> Iterator[Entry]:
                 row = (step.name, labels.get(event.pod, event.pod), _describe_event(event))
                 rows.setdefault(row, []).append(event)
     for row, events in rows.items():
-        yield Entry(row, _format_times(events, origin), is_time=True)
+        shows = Shown(events[0].pod, _LISTS.get(events[0].kind, ()), row[0])
+        yield Entry(row, _format_times(events, origin), is_time=True, shows=shows)
 
 
 def _is_routine(event: Event, snapshot: Snapshot) -> bool:
@@ -140,21 +150,28 @@ def _iter_state(row: tuple[str, str], pod: PodSnapshot, *, names_containers: boo
     listed = pod.listed
     status = listed.status
     state = format_known(status.reason or status.phase)
-    yield Entry(row, state, "State", is_default=state == "Running")
+    show = partial(Shown, listed.name, step=row[0])
+    yield Entry(row, state, "State", is_default=state == "Running", shows=show(("phase", "reason", "status.phase")))
     is_unready = state == "Running" and status.is_ready is False
-    yield Entry(row, "yes" if status.is_ready else "no", "Ready", is_default=not is_unready)
-    yield Entry(row, listed.resize or "none", "Resize", is_default=not listed.resize)
+    yield Entry(row, "yes" if status.is_ready else "no", "Ready", is_default=not is_unready, shows=show(("ready",)))
+    yield Entry(row, listed.resize or "none", "Resize", is_default=not listed.resize, shows=show(("resize",)))
     if qos := pod.observed.cgroup_class:
-        yield Entry(row, qos, "Class of the cgroup", choose_tone(qos, listed.spec))
+        yield Entry(row, qos, "Class of the cgroup", choose_tone(qos, listed.spec), shows=show(("cgroup_class",)))
         stored_qos = status.qos_class
-        yield Entry(row, format_known(stored_qos), "status.qosClass", is_default=stored_qos == qos)
+        yield Entry(
+            row,
+            format_known(stored_qos),
+            "status.qosClass",
+            is_default=stored_qos == qos,
+            shows=show(("status_class", "qos")),
+        )
         for file in (WEIGHT, CPU_MAX, MEMORY_MAX):
             text = format_file(file, pod.observed.cgroup)
             yield Entry(row, text, f"pod {file}", is_default=text == "max")
     for name, container in pod.containers.items():
         column = f"Restarts of {name}" if names_containers else "Restarts"
         restarts = container.restarts
-        yield Entry(row, format_known(restarts), column, is_default=not restarts)
+        yield Entry(row, format_known(restarts), column, is_default=not restarts, shows=show(("restarts",)))
 
 
 def notes(results: StepResults, labels: Labels) -> list[str]:

@@ -8,7 +8,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
 from lab.core.model import JSON, NodeError
-from lab.experiment.substitution.table import NODE
+from lab.experiment.schema import NODE
 from lab.kubernetes.client.status import NOT_CREATED, Condition, StateDetails, Status, read_status
 from lab.rules.pods import will_restart
 from lab.rules.quantities import parse_quantity

@@ -8,7 +8,7 @@ from lab.observe.node import FILES
 from lab.rules.cgroups import CPU_MAX, MEMORY_MAX, WEIGHT
 from lab.stages.common.values.declarations import EXACT, SETTING, Field, Value
 from lab.stages.common.values.pod_values import name_file
-from lab.stages.common.values.tables import Entry, Labels
+from lab.stages.common.values.tables import Entry, Labels, Shown
 from lab.stages.kernel import format_with_unit
 from lab.workloads.steps.observation import StepResults
 from lab.workloads.steps.values import RECORD
@@ -44,7 +44,8 @@ def list_value_entries(results: StepResults, labels: Labels, claimed: Set[str]) 
             text = format_with_unit(value.value, value.unit)
             is_news = text != previous and (value.value is not None or bool(value.table_order))
             row = (step, labels.get(pod, pod) or NODE_LABEL, quantity)
-            entries.append(Entry(row, text, is_default=not (matters and is_news), is_time=value.is_time))
+            shows = Shown(pod, (value.name,), step)
+            entries.append(Entry(row, text, is_default=not (matters and is_news), is_time=value.is_time, shows=shows))
             previous = text
     entries.sort(key=lambda entry: step_names.index(entry.row[0]))
     return entries

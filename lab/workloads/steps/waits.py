@@ -9,7 +9,7 @@ from dataclasses import dataclass
 
 from lab.core.model import UsageError, WaitTimeout
 from lab.experiment.model import Experiment
-from lab.experiment.substitution.table import NODE
+from lab.experiment.schema import NODE
 from lab.kubernetes.client.status import ABSENT, Status, read_status
 from lab.nodes.host import Deadline
 from lab.nodes.journal import JournalPosition

@@ -6,18 +6,20 @@ import re
 from dataclasses import replace
 from typing import NamedTuple
 
-from lab.core.model import JSON, canonical_json
+from lab.core.model import JSON, Raw, canonical_json
 from lab.core.texts import printable
 from lab.experiment.model import Experiment
+from lab.kubernetes.node_facts import parse_node_facts
 from lab.kubernetes.upstream.pod_network import API_ADDRESS
 from lab.observe.events import Probe
 from lab.observe.starvation import Starvation
 from lab.preparation.real_images import UNREPRESENTATIVE, strip_secrets
 from lab.rules.statuses import OOM_KILLED
+from lab.stages.common.cluster_state import States, read_state
 from lab.stages.common.contract import Options, Stage
 from lab.stages.common.other_work.contention import summarize_load
 from lab.stages.common.pod_use import PodUse
-from lab.stages.common.values.tables import UNKNOWN, Entry, Labels, Table
+from lab.stages.common.values.tables import UNKNOWN, Entry, Labels, Shown, Table, Tone
 from lab.workloads.pod_history.timeline import Kind
 from lab.workloads.watch.collect import SCRIPT, collect, select_pods, select_watched, validate
 from lab.workloads.watch.observation import Watched, WatchedContainer, WatchedPod
@@ -172,7 +174,8 @@ def tables(watched: Watched, labels: Labels) -> list[Table]:
         column = f"{labels.get(pod, pod)}: {container}"
         is_unhealthy = name in HEALTHY and text != HEALTHY[name]
         shows_failure = is_unhealthy and _has_ever_failed(watched, pod, container)
-        entries.append(Entry((row,), text, column, "bad" if shows_failure else "", is_time=is_time))
+        tone: Tone = "bad" if shows_failure else ""
+        entries.append(Entry((row,), text, column, tone, is_time=is_time, shows=Shown(pod, (name,))))
     return [Table(("Value",), entries), Table.from_diagnostics(summarize_load(watched.loads))]
 
 
@@ -215,6 +218,14 @@ def _list_lower_bounds(pod: WatchedPod) -> list[str]:
     return lines
 
 
+def _read_states(raw: Raw, watched: Watched) -> States:
+    """Return the pods at the end of each window. The stage stores no Node, so the whole machine counts as free."""
+    facts = parse_node_facts(raw["node-facts.txt"])
+    allocatable = {"cpu": facts.cpus, "memory": f"{facts.memory_kib}Ki"}
+    files = [file for file in raw if file.startswith("pods-")]
+    return {file: replace(read_state(raw[file]), allocatable=allocatable) for file in files}
+
+
 STAGE: Stage = Stage(
     name="watch",
     needs_connection=True,
@@ -222,7 +233,7 @@ STAGE: Stage = Stage(
     version=1,
     scripts=("labnode.py", SCRIPT, "oci_image.py", "pause.py", "node_facts.sh"),
     pods=select_pods,
-    use=PodUse(name_pods=select_watched),
+    use=PodUse(name_pods=select_watched, read_states=_read_states),
     manifests=manifests,
     # Its manifests include its settings.
     settings=lambda experiment: {},

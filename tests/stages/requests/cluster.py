@@ -3,8 +3,7 @@
 from functools import partial
 
 from lab.core.model import JSON, sha256_text
-from lab.experiment.schema import NAMESPACE
-from lab.experiment.substitution.table import NODE
+from lab.experiment.schema import NAMESPACE, NODE
 from tests.stages.requests.clock import Clock
 from tests.stages.requests.journal import KERNEL, KLOG, KUBELET, Journal
 

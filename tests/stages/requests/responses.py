@@ -15,8 +15,7 @@ import yaml
 
 from lab.core.formatting import MIB
 from lab.core.model import JSON
-from lab.experiment.schema import NAMESPACE
-from lab.experiment.substitution.table import NODE
+from lab.experiment.schema import NAMESPACE, NODE
 from tests.stages.requests.cluster import NODE_LOST_S, REACTION_S, START_S, FakeCluster
 from tests.stages.requests.journal import KERNEL, KUBELET
 

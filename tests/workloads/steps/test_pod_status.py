@@ -3,9 +3,9 @@
 import json
 
 import pytest
+from lab.claims.step_reads import trace_read
 
 from lab.claims.language import parse_claims
-from lab.claims.step_reads import trace_read
 from lab.claims.walk import Walk
 from lab.core.model import Verdict
 from lab.workloads.steps.stage import STAGE

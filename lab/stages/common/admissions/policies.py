@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 
+from lab.manifest.selectors import is_met, list_requirements, list_texts
 from lab.manifest.workloads import Object, get_mapping, list_mappings
 from lab.stages.common.admissions.exemptions import ADMISSION_KINDS, get_parameter_kind
 from lab.stages.common.admissions.namespace_labels import NAME
@@ -44,12 +45,12 @@ class Policy:
 
     def selects(self, labels: Object) -> bool:
         """Return whether it applies in a namespace that has these labels."""
-        return all(_is_met(requirement, labels) for requirement in self.requirements)
+        return all(is_met(requirement, labels) for requirement in self.requirements)
 
     def list_selected_names(self) -> list[str]:
         """Return the namespaces that its selectors ask for by name."""
         by_name = [term for term in self.requirements if (term.get("key"), term.get("operator")) == (NAME, "In")]
-        return [name for term in by_name for name in _list_values(term)]
+        return [name for term in by_name for name in list_texts(term)]
 
     def reads_label(self, key: str) -> bool:
         """Return whether a selector or an expression uses a label of the namespace."""
@@ -111,32 +112,12 @@ def _read_webhook(webhook: Object) -> Policy:
 
 
 def _read_resources(rules: Sequence[Object]) -> frozenset[str]:
-    names = [name for rule in rules for name in _list_values(rule, "resources")]
+    names = [name for rule in rules for name in list_texts(rule, "resources")]
     return frozenset(name.partition("/")[0] for name in names)
 
 
 def _read_selector(owner: Object) -> tuple[Object, ...]:
-    selector = get_mapping(owner, "namespaceSelector")
-    labels = get_mapping(selector, "matchLabels").items()
-    equalities = [{"key": key, "operator": "In", "values": [value]} for key, value in labels]
-    return (*equalities, *list_mappings(selector, "matchExpressions"))
-
-
-def _is_met(requirement: Object, labels: Object) -> bool:
-    key = str(requirement.get("key"))
-    match requirement.get("operator"):
-        case "In":
-            return labels.get(key) in _list_values(requirement)
-        case "NotIn":
-            return labels.get(key) not in _list_values(requirement)
-        case operator:
-            return (key in labels) == (operator == "Exists")
-
-
-def _list_values(owner: Object, key: str = "values") -> list[str]:
-    """The API server reports a field that is not a list."""
-    values = owner.get(key)
-    return [str(value) for value in values] if isinstance(values, list) else []
+    return tuple(list_requirements(get_mapping(owner, "namespaceSelector")))
 
 
 def _find_expressions(value: object) -> tuple[str, ...]:

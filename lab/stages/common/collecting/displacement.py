@@ -11,7 +11,7 @@ from contextlib import AbstractContextManager, nullcontext
 
 from lab.core.model import JSON, NodeError
 from lab.experiment.model import Experiment
-from lab.experiment.substitution.table import NODE
+from lab.experiment.schema import NODE
 from lab.kubernetes.client.status import read_status
 from lab.kubernetes.contract import Cluster
 from lab.kubernetes.kubelet import pressure

@@ -7,6 +7,8 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Literal
 
+from lab.core.reads import Read
+
 Labels = Mapping[str, str]
 """The label that reports show for each pod, by pod name. Reports list the pods in the order of this mapping."""
 Columns = Sequence[tuple[str, Any]]
@@ -63,6 +65,20 @@ class TableSubject:
 
 
 @dataclass(frozen=True, slots=True)
+class Shown:
+    """The values that an entry shows, by their names in claims. ``pod`` is empty for a value of the whole step."""
+
+    pod: str
+    names: tuple[str, ...]
+    step: str | None = None
+
+    def includes(self, read: Read) -> bool:
+        """Return whether a value that a claim has read is among them."""
+        is_of_pod = not self.pod or self.pod == (read.pod or read.item or self.pod)
+        return is_of_pod and read.step == self.step and read.name in self.names
+
+
+@dataclass(frozen=True, slots=True)
 class Entry:
     """One formatted value of a table.
 
@@ -72,6 +88,7 @@ class Entry:
       are omitted
     * ``subject``: the key of this value in ``published.toml``, which has the article's numbers
     * ``published``: the numbers under that key
+    * ``shows``: which values it stands for, so that reports can mark it if a stand-in decides one of them
     """
 
     row: tuple[str, ...]
@@ -83,6 +100,7 @@ class Entry:
     subject: TableSubject | None = None
     published: tuple[float | str, ...] = ()
     is_time: bool = False
+    shows: Shown | None = None
 
     @classmethod
     def from_measurement(

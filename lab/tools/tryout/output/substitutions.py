@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence, Set
+from dataclasses import replace
 
 from lab.core.texts import printable
-from lab.experiment.substitution import decisions
+from lab.experiment.substitution.pod_state import PodState
 from lab.experiment.substitution.table import list_applied
+from lab.experiment.substitution.values import OOM_KILLS, OUTCOME, QUOTA, RUNNING, USAGE
 from lab.manifest.workloads import Workload
 from lab.results.reading import Reading
 from lab.stages.common.admissions.records import Admission, format_substitutions, read_admissions
@@ -14,17 +16,18 @@ from lab.terminal import console
 
 CGROUP_VALUES = frozenset({"pod.pod", "pod.container", "container.oom_score_adj"})
 """The values that `lab try` shows, as the rows of the substitution table declare them."""
-WATCHED_VALUES = (decisions.OUTCOME - decisions.PHASE) | decisions.USAGE | decisions.OOM_KILLS
+WATCHED_VALUES = (OUTCOME - RUNNING) | USAGE | OOM_KILLS
 """Those of ``--real-images``."""
 
 
 def list_deciding(workload: Workload, admission: Admission, values: Set[str]) -> list[str]:
     """Return the lines of the substitutions that decide one of the values, or the answer of a quota."""
-    pod = admission.edited
-    if pod is None:
+    if admission.edited is None:
         return []
+    # What a pod lacks is worth naming even if it has run.
+    pod = replace(admission.edited, state=PodState(has_failed=True))
     if workload.get_context("ResourceQuota"):
-        values = values | decisions.QUOTA
+        values = values | QUOTA
     lines = []
     for row, effect in list_applied(pod.effects):
         if any(decision.values & values and decision.list_containers(pod, effect) for decision in row.decides):

@@ -8,7 +8,6 @@ from typing import Any
 from lab.core.model import JSON, UsageError
 from lab.experiment.cases import HELPERS, Case, decode_case
 from lab.experiment.model import Experiment
-from lab.experiment.templates import TEMPLATES
 from lab.manifest.workloads import get_mapping, list_containers, list_mappings
 
 CAPABILITIES = {
@@ -32,17 +31,12 @@ def validate(experiment: Experiment) -> None:
     errors = []
     for name, case in experiment.cases.items():
         is_built_in = name in HELPERS and case == decode_case(name, HELPERS[name])
-        if is_built_in and not _is_overridden(experiment, case.template):
+        if is_built_in and not experiment.overrides(case.template):
             continue
-        if problem := _find_problem(name, case):
+        if problem := find_problem(name, case):
             errors.append(f"{problem}, or run without real images")
     if errors:
         raise UsageError("\n".join(dict.fromkeys(errors)))
-
-
-def _is_overridden(experiment: Experiment, template: str) -> bool:
-    override = experiment.folder / "manifests" / template
-    return override.is_file() and override.read_bytes() != (TEMPLATES / template).read_bytes()
 
 
 def list_unchecked_settings(experiment: Experiment, *, with_steps: bool) -> list[str]:
@@ -67,7 +61,8 @@ def list_unchecked_settings(experiment: Experiment, *, with_steps: bool) -> list
     return lines
 
 
-def _find_problem(name: str, case: Case) -> str:
+def find_problem(name: str, case: Case) -> str:
+    """Return why a case cannot be isolated, or an empty string."""
     for obj in case.objects:
         if obj.get("kind") not in KINDS:
             return f"{obj.get('kind')} {name} could undo the isolation of real images: remove it"

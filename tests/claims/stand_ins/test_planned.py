@@ -1,26 +1,29 @@
-"""A claim that reads a value which a substitution decides gets a warning, in the plan and in the verdict."""
+"""A claim that reads a value which a substitution decides is UNKNOWN, and the plan says so."""
 
 import json
-import shutil
+from dataclasses import replace
 
 import pytest
 import yaml
 
 from lab.claims import history
-from lab.claims.judge import judge
 from lab.claims.language import Claim
-from lab.cli.main import main
+from lab.claims.stand_ins.doubts import StandIns
+from lab.claims.stand_ins.planned import plan_stand_ins
+from lab.claims.stand_ins.written import Written
+from lab.core.reads import Read
 from lab.experiment.loading import read_experiment
 from lab.experiment.substitution.draft import Substitution
+from lab.experiment.substitution.pod_state import PodState
 from lab.experiment.substitution.table import HANDLER, TABLE
-from lab.results.store import Store
 from lab.runner.claim_check import list_warnings
 from lab.stages import by_name
+from lab.stages.common.admissions.records import read_edited_pods
+from lab.stages.common.cluster_state import ClusterState
 from lab.stages.common.collecting.context import StageContext
 from lab.stages.common.values.declarations import Each
 from lab.workloads.steps.actions import record_static_pods
 from tests.conftest import ROOT
-from tests.helpers.captures import cell_of
 
 ROWS = {row.name: row for row in (*TABLE, HANDLER)}
 STEPS = """
@@ -61,6 +64,7 @@ ABSENT = {"envFrom": [{"secretRef": {"name": "absent"}}]}
 EPHEMERAL = {"volumes": [{"name": "data", "ephemeral": {"volumeClaimTemplate": {"spec": {}}}}]}
 CLAIM = {"volumes": [{"name": "data", "persistentVolumeClaim": {"claimName": "data"}}]}
 KATA = {"kind": "RuntimeClass", "metadata": {"name": "kata"}, "handler": "kata"}
+ACCOUNT = {"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": "shop"}}
 EXAMPLES = {
     "ServiceAccount": (OUTPUT, {"spec": {"serviceAccountName": "shop", "automountServiceAccountToken": True}}),
     "PriorityClass": ("steps.a.evicted", {"spec": {"priorityClassName": "high"}}),
@@ -68,24 +72,28 @@ EXAMPLES = {
     "runtime handler": ("steps.a.killed", {"spec": {"runtimeClassName": "kata"}, "objects": [KATA]}),
     "image and command": (f"{WEB}.containers.app.exit_code", {"container": {"command": ["server"]}}),
     "defaults": (f"{WEB}.shutdown_s", {"spec": {"terminationGracePeriodSeconds": None}}),
-    "restart policy": (f"{WEB}.restarts", {"cases": LOAD}),
+    "grace period": (f"{WEB}.shutdown_s", {"spec": {"terminationGracePeriodSeconds": None}}),
+    "restart policy": (f"{WEB}.restarts", {"container": {"resources": {"limits": {"memory": "8Mi"}}}, "cases": LOAD}),
     "probes and hooks": (f"{WEB}.restarts", {"container": {"livenessProbe": PROBE}}),
     "variables": (OUTPUT, {"container": ABSENT}),
     "volumes": (OUTPUT, {"container": MOUNT, "spec": {"volumes": [{"name": "data", "hostPath": {"path": "/a"}}]}}),
-    "network": (f"{WEB}.phase", {"container": {"ports": [{"containerPort": 80, "hostPort": 80}]}}),
     "user": (OUTPUT, {"spec": {"securityContext": {"runAsNonRoot": True}}}),
     "page cache": (OUTPUT, {"spec": {"securityContext": {"runAsUser": 5}}, "cases": "[cases.web]\nfile_mib = 1\n"}),
     "security profiles": (OUTPUT, {"spec": {"securityContext": {"appArmorProfile": {"type": "RuntimeDefault"}}}}),
     "placement": (f"{WEB}.phase", {"spec": {"nodeSelector": {"disk": "ssd"}}}),
     "devices": (f"{WEB}.phase", {"container": GPU}),
     "device quota": ("steps.a.preempted", {"container": GPU, "objects": [QUOTA]}),
-    "API server": (f"{WEB}.restarts", {"spec": {"serviceAccountName": "shop"}, "cases": REAL}),
-    "new volumes": ("steps.a.evicted", {"container": MOUNT, "spec": EPHEMERAL, "cases": REAL}),
-    "persistent volumes": (f"{WEB}.restarts", {"container": MOUNT, "spec": CLAIM, "cases": REAL}),
+    "new volumes": (OUTPUT, {"container": MOUNT, "spec": EPHEMERAL, "cases": REAL}),
+    "persistent volumes": (OUTPUT, {"container": MOUNT, "spec": CLAIM, "cases": REAL}),
     "missing objects": (f"{WEB}.phase", {"container": ABSENT, "cases": REAL}),
-    "Services and DNS": (f"{WEB}.restarts", {"container": {"args": ["postgres://db/shop"]}, "cases": REAL}),
 }
 """For every row that decides something: a value that it decides, and a pod to which it applies."""
+OF_FAILURES = {
+    "API server": {"spec": {"serviceAccountName": "shop"}, "objects": [ACCOUNT]},
+    "Services and DNS": {"container": {"args": ["postgres://db/shop"]}},
+    "persistent volumes": {"container": MOUNT, "spec": CLAIM},
+}
+"""The rows that decide only a failure of a real image, each with a pod to which it applies."""
 
 
 def build_claim(expression, stage="steps"):
@@ -115,8 +123,14 @@ def warn(tmp_path):
 def test_a_row_has_to_say_what_it_decides():
     with pytest.raises(TypeError, match="decides"):
         Substitution(id="new", name="new", reason="none")
-    assert ROWS.keys() - EXAMPLES.keys() == {"running state", "missing image", "image pull", "args as command"}
-    assert {name for name, row in ROWS.items() if row.decides} == EXAMPLES.keys()
+    assert ROWS.keys() - EXAMPLES.keys() - OF_FAILURES.keys() == {
+        "running state",
+        "missing image",
+        "image pull",
+        "args as command",
+        "network",
+    }
+    assert {name for name, row in ROWS.items() if row.decides} == EXAMPLES.keys() | OF_FAILURES.keys()
 
 
 @pytest.mark.matrix
@@ -134,28 +148,27 @@ def test_a_row_warns_about_its_values_with_a_remedy(warn, name):
     assert warn(expression, cases=REAL if ROWS[name].real_images else "") == ""
 
 
-@pytest.mark.parametrize(
-    "template",
-    [
-        "all(steps.a.pods[p].restarts == 0 for p in steps.a.pods if p != {out!r})",
-        "all(steps.a.pods[p].restarts == 0 for p in steps.a.pods if p not in [{out!r}])",
-        "all(steps.a.pods[p].restarts == 0 for p in steps.a.pods if p == {kept!r})",
-        "all(steps.a.pods[p].restarts == 0 for p in [{kept!r}])",
-        "all(p not in steps.a.killed for p in steps.a.pods if p != {out!r})",
-        "all(steps.a.pods[p].restarts == 1 for p in steps.a.killed if p != {out!r})",
-    ],
-)
-def test_the_substitutions_of_an_excluded_pod_get_no_warning(warn, template):
+@pytest.mark.parametrize("name", OF_FAILURES)
+def test_what_a_real_image_may_need_decides_only_its_failure(warn, tmp_path, name):
+    assert warn(f"{WEB}.restarts", cases=REAL, **OF_FAILURES[name]) == ""
+
+    planned = plan_stand_ins(by_name["steps"], read_experiment(tmp_path), has_article_threshold=False)
+    failed = ClusterState(pods={"web": PodState(has_failed=True)})
+    stand_ins = replace(planned, read_states=lambda: {"a": failed})
+    doubts = stand_ins.find_doubts([Read(owner="pod", name="restarts", step="a", pod="web")])
+    assert not {doubt.decision for doubt in doubts}.isdisjoint(ROWS[name].decides)
+
+
+def test_the_plan_is_silent_about_what_a_filter_may_skip(warn):
     program = {"command": ["server"]}
 
-    assert warn(template.format(out="web", kept="other"), container=program) == ""
-    assert "program of web" in warn(template.format(out="other", kept="web"), container=program)
+    assert warn("all(steps.a.pods[p].restarts == 0 for p in steps.a.pods if p != 'web')", container=program) == ""
+    assert warn("all(steps.a.pods[p].restarts == 0 for p in ['other'])", container=program) == ""
+    assert "program of web" in warn("all(steps.a.pods[p].restarts == 0 for p in ['web'])", container=program)
 
 
-def test_a_filter_can_keep_a_static_pod_by_the_name_that_it_has_on_the_node(warn):
-    expression = "all(steps.a.pods[p].restarts == 0 for p in steps.a.pods if p == 'web-node')"
-
-    assert "program of web" in warn(expression, container={"command": ["server"]})
+def test_a_static_pod_is_known_by_the_name_that_it_has_on_the_node(warn):
+    assert "program of web" in warn("steps.a.pods['web-node'].restarts", container={"command": ["server"]})
 
 
 def list_names(shape, owner="stage"):
@@ -177,7 +190,8 @@ def test_every_declared_value_is_one_that_a_stage_measures():
     for row in ROWS.values():
         for decision in row.decides:
             declared.update(decision.values)
-    assert declared - measured == set()
+    # These two stand for several measured values.
+    assert declared - measured == {"pod.address", "step.shortage"}
 
 
 @pytest.mark.parametrize(
@@ -188,6 +202,8 @@ def test_every_declared_value_is_one_that_a_stage_measures():
         ({"image": "lab.local/busybox:1"}, False),
         ({"image": "example.com/app:1"}, False),
         ({"image": "registry.example/app:1"}, False),
+        ({"image": "app"}, False),
+        ({"image": "app:dev"}, True),
         ({"image": "nginx"}, True),
         ({"image": "ghcr.io/example/app:1"}, True),
         ({"command": ["server"]}, True),
@@ -198,13 +214,14 @@ def test_a_placeholder_is_not_a_program(warn, container, is_program):
     assert bool(warn(f"{WEB}.shutdown_s", container=container)) == is_program
 
 
-def test_a_load_replaces_the_program_on_request_but_not_its_probes_or_its_neighbours(warn):
+def test_a_load_replaces_the_program_and_its_liveness_probe_but_nothing_else(warn):
     pod = {"spec": {"restartPolicy": "Always"}, "cases": LOAD}
     proxy_load = "[cases.web.load]\nproxy = { busy = 1 }\n"
 
     assert warn("steps.a.killed", container={"image": "nginx"}, **pod) == ""
     assert "replaces the image" in warn(OUTPUT, container={"image": "nginx"}, **pod)
-    assert "liveness probe" in warn(f"{WEB}.restarts", container={"livenessProbe": PROBE}, **pod)
+    assert warn(f"{WEB}.restarts", container={"livenessProbe": PROBE}, **pod) == ""
+    assert "readiness probe" in warn(f"{WEB}.ready", container={"readinessProbe": PROBE}, **pod)
     assert "program" in warn(f"{WEB}.containers.app.ended", container={"image": "nginx"}, cases=proxy_load)
 
 
@@ -219,7 +236,7 @@ def test_a_load_on_one_container_does_not_hide_the_program_of_another(warn, valu
     "pod",
     [
         *(EXAMPLES[name][1] for name in ("image and command", "variables", "volumes", "devices", "page cache")),
-        *(EXAMPLES[name][1] for name in ("new volumes", "persistent volumes", "missing objects", "Services and DNS")),
+        *(EXAMPLES[name][1] for name in ("new volumes", "persistent volumes", "missing objects")),
         {"container": {"securityContext": {"runAsNonRoot": True}}},
         {"container": {"securityContext": {"appArmorProfile": {"type": "RuntimeDefault"}}}, "cases": REAL},
     ],
@@ -321,8 +338,7 @@ apply = "db"
         ("stop", {"spec": {"securityContext": {"runAsUser": 999, "fsGroup": 999}}}, ""),
         ("stop", {"spec": {"securityContext": {"runAsUser": 999}}}, "lets any user write"),
         ("stop", {"container": {"resources": {"limits": {"ephemeral-storage": "1Gi"}}}}, "replaces the new volumes"),
-        ("stop", {"claim": {"dataSource": {"kind": "VolumeSnapshot", "name": "a"}}}, "replaces the persistent"),
-        ("stop", {"claim": {"storageClassName": ""}}, "replaces the persistent"),
+        ("stop", {"claim": {"dataSource": {"kind": "VolumeSnapshot", "name": "a"}}}, ""),
         ("second", {}, "loses the data"),
     ],
 )
@@ -385,10 +401,60 @@ def test_each_probe_and_hook_decides_its_own_values(warn, container, decided):
 def test_the_remedy_removes_the_warning(warn):
     container = {"command": ["server"], "livenessProbe": PROBE}
     assert warn(f"{WEB}.restarts", container=container) == (
-        "claim c: the lab replaces the program of web/app and removes the liveness probe of web/app, "
-        "which can decide restarts: set real_images = true in [node]"
+        "claim c will probably be UNKNOWN: the lab replaces the program of web/app and removes the liveness probe of "
+        "web/app, which can decide restarts: set real_images = true in [node]. "
+        "To assume instead that the program idles, add busy = 0 under [cases.web]"
     )
     assert warn(f"{WEB}.restarts", container=container, cases=REAL) == ""
+    assert warn(f"{WEB}.restarts", container=container, cases="[cases.web]\nbusy = 0\n") == ""
+
+
+def test_the_remedy_names_what_the_plan_would_refuse_beside_real_images(warn):
+    cases = "[stages]\nclass = {}\nsteps = {}\n[cases.other]\nmemory_mib = 5\n"
+    warning = warn(f"{WEB}.restarts", cases=cases, **SERVER)
+    assert "in an experiment of its own with only the steps or watch stage, and without loads" in warning
+    assert "only a cluster can tell" in warn(f"{WEB}.restarts", spec={"hostPID": True}, **SERVER)
+
+
+def test_no_program_decides_an_unschedulable_pod(warn):
+    container = {"image": "nginx", "readinessProbe": PROBE, "resources": {"requests": {"cpu": "64"}}}
+    assert warn(f"{WEB}.phase", container=container) == ""
+
+
+def test_no_program_decides_the_kill_of_another_container_at_its_own_limit(warn):
+    containers = [
+        {"name": "app", "image": "nginx"},
+        {"name": "proxy", "image": "envoy", "resources": {"limits": {"memory": "32Mi"}}},
+    ]
+    pod = {"spec": {"containers": containers}, "cases": "[cases.web.load]\nproxy = { memory_mib = 64 }\n"}
+    assert warn("'web' in steps.a.killed", **pod) == ""
+    assert warn(f"{WEB}.containers.proxy.oom_kills", **pod) == ""
+    assert "program of web/app" in warn(f"{WEB}.containers.app.oom_kills", **pod)
+
+
+def require_node(key, operator, *values):
+    term = {"matchExpressions": [{"key": key, "operator": operator, "values": list(values)}]}
+    return {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [term]}}}
+
+
+PREFERRED = {"podAntiAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": [{"weight": 1}]}}
+
+
+@pytest.mark.parametrize(
+    ("spec", "is_decided"),
+    [
+        ({"nodeSelector": {"kubernetes.io/os": "linux"}}, False),
+        ({"nodeSelector": {"kubernetes.io/os": "windows"}}, True),
+        ({"affinity": PREFERRED}, False),
+        ({"affinity": require_node("kubernetes.io/arch", "In", "amd64", "arm64")}, False),
+        ({"affinity": require_node("kubernetes.io/arch", "In", "arm64")}, True),
+        ({"affinity": require_node("spot", "DoesNotExist")}, False),
+        ({"topologySpreadConstraints": [{"topologyKey": "zone", "whenUnsatisfiable": "ScheduleAnyway"}]}, False),
+        ({"topologySpreadConstraints": [{"topologyKey": "zone", "whenUnsatisfiable": "DoNotSchedule"}]}, True),
+    ],
+)
+def test_only_a_constraint_that_the_node_may_fail_decides_the_phase(warn, spec, is_decided):
+    assert ("scheduling constraints" in warn(f"{WEB}.phase", spec=spec)) == is_decided
 
 
 def test_a_pod_outside_the_stage_does_not_count(warn):
@@ -397,9 +463,8 @@ def test_a_pod_outside_the_stage_does_not_count(warn):
     assert warn("orders", cases='[stages.eviction]\npods = "other"\n', **pod) == ""
 
 
-def test_the_verdict_about_a_static_pod_has_the_warning(warn, tmp_path):
-    expression = "steps.a.pods['web-node'].restarts == 0"
-    planned = warn(expression, container={"livenessProbe": PROBE}, cases="[cases.web]\nstatic = true\n")
+def test_an_attempt_records_the_substitutions_of_a_static_pod(warn, tmp_path):
+    warn("True", container={"livenessProbe": PROBE}, cases="[cases.web]\nstatic = true\n")
     raw = {}
     ctx = StageContext(
         cluster=None, experiment=read_experiment(tmp_path), save=raw.__setitem__, params={}, seed=0, progress=print
@@ -410,34 +475,10 @@ def test_the_verdict_about_a_static_pod_has_the_warning(warn, tmp_path):
     (file,) = raw
     raw[file] = json.dumps(json.loads(raw[file]) | {"substitutions": ["checks: dropped"]})
 
-    (judgement,) = judge(by_name["steps"], cell_of("v1.37.1"), raw, [build_claim(expression)]).judgements
-    assert "liveness probe" in judgement.warning
-    assert planned == f"claim c: {judgement.warning}"
+    stand_ins = StandIns(pods=read_edited_pods(raw), written=Written())
+    doubts = stand_ins.find_doubts([Read(owner="pod", name="restarts", pod="web-node")])
+    assert [doubt.decision.action for doubt in doubts] == ["removes the liveness probe of {pods}"]
 
 
 def test_the_bundled_experiment_has_no_warning():
     assert list_warnings(history.read(ROOT / "CLAIM.md").claims, read_experiment(ROOT)) == []
-
-
-def test_a_stored_verdict_has_the_warning_of_the_plan_in_every_report(tmp_path, capfd):
-    """Release 0.2.0-d measured the attempt, before substitutions declared anything."""
-    folder = shutil.copytree(ROOT / "tests/data/captures/substituted", tmp_path / "experiment")
-    planned = list_warnings(history.read(folder / "CLAIM.md").claims, read_experiment(folder))
-    junit = tmp_path / "junit.xml"
-
-    assert main(["summary", str(folder), "--json", "--junit", str(junit)]) == 0
-    judgements = json.loads(capfd.readouterr().out)
-    assert main(["judge", str(folder), "--dry-run"]) == 0
-    terminal = " ".join(capfd.readouterr().out.split())
-
-    assert len(Store(folder / "results").attempts()) == 1
-    assert {item["claim"]: (item["outcome"], bool(item["warning"])) for item in judgements} == {
-        "exits-on-sigterm": ("FALSIFIED", True),
-        "not-restarted": ("HELD", True),
-        "best-effort": ("HELD", False),
-    }
-    assert [f"claim {item['claim']}: {item['warning']}" for item in judgements if item["warning"]] == planned
-    assert terminal.count("warning:") == 2
-    for item in judgements:
-        assert item["warning"] in junit.read_text()
-        assert item["warning"] in (folder / "results/summary.md").read_text().replace("\\", "")

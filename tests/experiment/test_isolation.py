@@ -8,9 +8,9 @@ import pytest
 from lab.cli.main import main
 from lab.cli.setup import warn_about_real_images
 from lab.core.model import UsageError
+from lab.experiment import isolation
 from lab.experiment.loading import read_experiment
 from lab.nodes.local import image
-from lab.preparation.images import isolation
 from lab.tools.check.servers import Servers
 from tests.conftest import ROOT
 from tests.tools.check.fakes import accept_objects

@@ -1,0 +1,62 @@
+"""Read the stand-ins of a stored measurement, and make the verdicts that rest on them UNKNOWN."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Collection, Sequence
+from dataclasses import replace
+from typing import Any
+
+from lab.claims.stand_ins.doubts import StandIns
+from lab.claims.stand_ins.wording import explain
+from lab.claims.stand_ins.written import Written
+from lab.core.model import Judgement, Raw, Verdict
+from lab.core.reads import Read
+from lab.stages.common.admissions.records import read_edited_pods
+from lab.stages.common.contract import Stage
+
+
+def read_stand_ins(stage: Stage, raw: Raw, observation: Any, written: Written) -> StandIns:
+    """Return the stand-ins of an attempt whose output could be parsed."""
+    return StandIns(
+        pods=read_edited_pods(raw),
+        written=written,
+        steps=json.loads(raw["plan.json"])["steps"] if stage.name == "steps" else (),
+        stage_additions=stage.use.read_additions(raw, observation),
+        read_states=lambda: stage.use.read_states(raw, observation),
+    )
+
+
+def withhold_verdict(
+    judgement: Judgement, possible: Sequence[Read], stand_ins: StandIns, claimed: Collection[str]
+) -> Judgement:
+    """Return UNKNOWN in place of a verdict that has read a value which a stand-in decides.
+
+    ``possible`` has all that the claim may read. ``claimed`` are the stages that CLAIM.md has claims for.
+    """
+    if judgement.verdict is Verdict.UNKNOWN:
+        return judgement
+    doubts = stand_ins.find_doubts([*judgement.reads, *_select_counted(possible, judgement.reads)])
+    if not doubts:
+        return judgement
+    text = explain(doubts, stand_ins, claimed)
+    return replace(
+        judgement,
+        verdict=Verdict.UNKNOWN,
+        reason=f"{text}{judgement.measured}",
+        warning="",
+        stand_in=text,
+        decided=tuple(dict.fromkeys(doubt.read for doubt in doubts)),
+    )
+
+
+def _select_counted(possible: Sequence[Read], reads: Sequence[Read]) -> list[Read]:
+    """Return how the claim counts the lists that the verdict has read whole. Only its text tells that."""
+    whole = dict.fromkeys((read.name, read.step) for read in reads if read.item is None)
+    counted = [read for read in possible if read.is_counted]
+    return [
+        replace(read, step=step)
+        for read in counted
+        for name, step in whole
+        if read.name == name and read.step in (None, step)
+    ]

@@ -1,0 +1,71 @@
+"""Say which stand-ins decide a verdict, and how to get the answer of a cluster."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Collection, Sequence
+
+from lab.claims.stand_ins.doubts import Doubt, StandIns
+from lab.core.formatting import group_pairs, join_with_and
+from lab.experiment.isolation import find_node_access
+from lab.experiment.substitution.decisions import ONLY_A_CLUSTER, USE_REAL_IMAGES
+from lab.stages import WORKLOAD_STAGES
+
+_BARE_KEY = re.compile(r"[\w-]+", re.ASCII)
+_MAX_LISTED = 8
+
+
+def explain(doubts: Sequence[Doubt], stand_ins: StandIns, claimed: Collection[str]) -> str:
+    """Return a clause for each remedy. ``claimed`` are the stages that CLAIM.md has claims for."""
+    by_remedy = group_pairs((_choose_remedy(doubt, stand_ins, claimed), doubt) for doubt in doubts)
+    clauses = []
+    for remedy, members in sorted(by_remedy.items()):
+        subjects = group_pairs((doubt.decision.action, _name_subject(doubt)) for doubt in members)
+        actions = [action.replace("{pods}", _abbreviate(sorted(set(names)))) for action, names in subjects.items()]
+        names = ", ".join(sorted({doubt.read.name for doubt in members}))
+        clause = f"the lab {' and '.join(actions)}, which can decide {names}: {remedy}"
+        if all(doubt.decision.ends_with_load for doubt in members):
+            clause += (
+                f". To assume instead that the program idles, add busy = 0 under {_name_tables(members, stand_ins)}"
+            )
+        clauses.append(clause)
+    return "; ".join(clauses)
+
+
+def _name_subject(doubt: Doubt) -> str:
+    return doubt.pod if doubt.is_whole_pod else f"{doubt.pod}/{doubt.container}"
+
+
+def _choose_remedy(doubt: Doubt, stand_ins: StandIns, claimed: Collection[str]) -> str:
+    """Return the remedy in a form that the plan accepts."""
+    if doubt.decision.remedy != USE_REAL_IMAGES:
+        return doubt.decision.remedy
+    written = stand_ins.written
+    is_static = doubt.pod in written.pods and written.pods[doubt.pod].is_static
+    if is_static or any(find_node_access(stand_ins.pods[doubt.pod].original)):
+        return ONLY_A_CLUSTER
+    conditions = []
+    if written.has_other_stages or not set(claimed) <= set(WORKLOAD_STAGES):
+        conditions.append("with only the steps or watch stage")
+    if written.obstacles:
+        conditions.append(f"without {join_with_and(written.obstacles)}")
+    if not conditions:
+        return USE_REAL_IMAGES
+    return f"{USE_REAL_IMAGES}, in an experiment of its own {', and '.join(conditions)}"
+
+
+def _name_tables(doubts: Sequence[Doubt], stand_ins: StandIns) -> str:
+    """Return the tables of cases.toml that have the loads of the containers."""
+    tables = []
+    for doubt in doubts:
+        is_first = doubt.container == stand_ins.pods[doubt.pod].container_names[0]
+        keys = ("cases", doubt.pod) if is_first else ("cases", doubt.pod, "load", doubt.container)
+        tables.append(f"[{'.'.join(key if _BARE_KEY.fullmatch(key) else json.dumps(key) for key in keys)}]")
+    return _abbreviate(list(dict.fromkeys(tables)))
+
+
+def _abbreviate(texts: Sequence[str]) -> str:
+    if len(texts) > _MAX_LISTED:
+        texts = [*texts[: _MAX_LISTED - 1], f"{len(texts) - _MAX_LISTED + 1} more"]
+    return join_with_and(texts)

@@ -1,0 +1,88 @@
+"""The pods and the node at one moment of a stage, as far as they tell whether a stand-in of the lab mattered."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import Any
+
+from lab.core.model import JSON
+from lab.experiment.substitution.pod_state import NODE_LABELS, PodState
+from lab.manifest.workloads import get_mapping
+from lab.observe.pods import Container, ListedPod, parse_pod_list
+from lab.rules.expected import INIT
+from lab.rules.statuses import OOM_KILLED
+
+_STOPPED = ("Evicted", "Preempting", "Terminated")
+"""The values of ``status.reason`` for a pod that the kubelet has stopped."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ClusterState:
+    """``pods`` has the user's pods that exist, or that have gone since the previous moment, by name."""
+
+    pods: Mapping[str, PodState]
+    other_specs: Sequence[JSON] = ()
+    """The specs of all other pods that take room on the node, such as CoreDNS."""
+    allocatable: Mapping[str, Any] = field(default_factory=dict)
+    """The node's ``status.allocatable``; empty if the stage schedules no pod."""
+    has_pressure: bool = False
+    """Whether the node is short of memory, so that the usage of one pod can decide the fate of another."""
+    is_refused: bool = False
+    """Whether the API server has refused the request of this step."""
+
+
+States = Mapping[str, ClusterState]
+"""The moments of a stage, in order. Those of the steps stage have the names of their steps."""
+
+
+def read_state(
+    pods_json: str, node_json: str = "{}", is_own: Callable[[ListedPod], bool] = lambda pod: pod.is_measured
+) -> ClusterState:
+    """Return what a pod list and a Node show. ``is_own`` selects the user's pods."""
+    node = json.loads(node_json)
+    node_labels = get_mapping(get_mapping(node, "metadata"), "labels") or NODE_LABELS
+    pods = {}
+    other_specs = []
+    for listed in parse_pod_list(pods_json):
+        pod = _read_pod(listed, node_labels)
+        if is_own(listed):
+            pods[listed.name] = pod
+        elif pod.is_on_node and not pod.has_ended:
+            other_specs.append(pod.spec)
+    allocatable = get_mapping(get_mapping(node, "status"), "allocatable")
+    return ClusterState(pods=pods, other_specs=other_specs, allocatable=allocatable)
+
+
+def _read_pod(pod: ListedPod, node_labels: Mapping[str, str]) -> PodState:
+    status = pod.status
+    is_deleted = "deletionTimestamp" in pod.item["metadata"]
+    is_stopped = is_deleted or status.reason in _STOPPED
+    is_rejected = status.phase == "Failed" and not any(container.status.ids for container in pod.containers)
+    containers = () if is_stopped else pod.containers
+    return PodState(
+        spec=dict(pod.spec),
+        labels=get_mapping(pod.item["metadata"], "labels"),
+        node_labels=node_labels,
+        is_on_node=bool(pod.spec.get("nodeName")) and not is_rejected,
+        has_ended=status.is_finished,
+        has_failed=any(map(_has_failed, containers)),
+        exited=frozenset(container.name for container in containers if _has_exited(container)),
+        is_stopping=is_deleted,
+        may_linger=is_deleted,
+    )
+
+
+def _has_exited(container: Container) -> bool:
+    """An init container is meant to exit with 0."""
+    return any(ended.exit_code or container.kind != INIT for ended in container.status.terminations)
+
+
+def _has_failed(container: Container) -> bool:
+    terminations = container.status.terminations
+    if not terminations:
+        return not container.status.ready
+    if terminations[0].reason == OOM_KILLED:
+        return False
+    return bool(terminations[0].exit_code or container.status.restarts)

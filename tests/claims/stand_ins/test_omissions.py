@@ -1,0 +1,137 @@
+"""What never reaches the node: further replicas, webhooks, and the memory that the article's threshold withholds."""
+
+import pytest
+import yaml
+
+from lab.claims.language import Claim
+from lab.experiment.loading import read_experiment
+from lab.runner.claim_check import list_warnings
+from lab.stages.quota import has_default_quota
+
+STEPS = 'steps = [{ name = "a", apply = ["first"] }, { name = "b", apply = ["second"] }%s]\n'
+PRESS = ', { name = "short", press = { available = "1Gi", once = true }, until = "60 s" }'
+
+
+def build_deployment(name, replicas=1, *, spec=(), container=(), **requests):
+    labels = {"app": name}
+    containers = [{"name": "app", "image": "any", "resources": {"requests": requests}, **dict(container)}]
+    template = {"metadata": {"labels": labels}, "spec": {"containers": containers, **dict(spec)}}
+    fields = {"replicas": replicas, "selector": {"matchLabels": labels}, "template": template}
+    return {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": name}, "spec": fields}
+
+
+def build_quota(hard, namespace=None):
+    metadata = {"name": "team", **({"namespace": namespace} if namespace else {})}
+    return {"apiVersion": "v1", "kind": "ResourceQuota", "metadata": metadata, "spec": {"hard": hard}}
+
+
+def build_webhook(kind, resources=("pods",), group="", operation="CREATE", **fields):
+    rule = {"apiGroups": [group], "apiVersions": ["*"], "operations": [operation], "resources": list(resources)}
+    service = {"service": {"name": "judge", "namespace": "judges"}}
+    webhook = {"name": "judge.example.com", "clientConfig": service, "rules": [rule], **fields}
+    return {
+        "apiVersion": "admissionregistration.k8s.io/v1",
+        "kind": f"{kind}WebhookConfiguration",
+        "metadata": {"name": "judge"},
+        "webhooks": [webhook],
+    }
+
+
+def load(folder, objects, cases):
+    (folder / "manifests").mkdir(exist_ok=True)
+    (folder / "manifests/objects.yaml").write_text(yaml.safe_dump_all(objects))
+    (folder / "manifests/cases.toml").write_text(cases)
+    return read_experiment(folder)
+
+
+@pytest.fixture
+def warn(tmp_path):
+    def warn(expression, *objects, stage="steps", cases=STEPS % "", has_article_threshold=False):
+        claim = Claim(id="c", stage=stage, title="T", when="True", predict=expression, falsify="False", line=1)
+        experiment = load(tmp_path, objects, cases)
+        return "".join(list_warnings([claim], experiment, has_article_threshold=has_article_threshold))
+
+    return warn
+
+
+@pytest.mark.parametrize(
+    ("replicas", "cpu", "decided"),
+    [(3, "100m", []), (3, "600m", ["second"]), (3, "700m", ["first", "second"]), (1, "1500m", [])],
+)
+def test_replicas_decide_the_scheduling_only_of_pods_that_would_not_fit(warn, replicas, cpu, decided):
+    objects = build_deployment("first", replicas, cpu=cpu), build_deployment("second", cpu="400m")
+    assert [name for name in ("first", "second") if warn(f"steps.b.pods.{name}.phase", *objects)] == decided
+    assert warn("steps.b.pods.first.status_class", *objects) == ""
+
+
+@pytest.mark.parametrize(
+    ("hard", "decided"),
+    [
+        ({"pods": "4"}, []),
+        ({"pods": "3"}, ["second"]),
+        ({"pods": "2"}, ["first", "second"]),
+        # The quota refuses the second pod beside one replica too.
+        ({"requests.cpu": "350m"}, []),
+        ({"count/deployments.apps": "1"}, ["second"]),
+    ],
+)
+def test_replicas_decide_the_admission_only_of_pods_that_would_exceed_a_quota(warn, hard, decided):
+    objects = build_deployment("first", 3, cpu="100m"), build_deployment("second", cpu="400m"), build_quota(hard)
+    names = [name for name in ("first", "second") if warn(f"pods.{name}.answer", *objects, stage="quota", cases="")]
+    assert names == decided
+
+
+def test_under_pressure_replicas_decide_an_eviction_but_no_order(warn):
+    objects = build_deployment("first", 2), build_deployment("second")
+    cases = STEPS % PRESS
+    assert "one pod of first, not 2" in warn("'second' not in steps.short.evicted", *objects, cases=cases)
+    assert warn("steps.short.evicted[0] == 'first'", *objects, cases=cases) == ""
+    assert warn("steps.b.pods.second.phase", *objects, cases=cases) == ""
+
+
+def test_a_removed_host_port_decides_only_beside_another(warn):
+    def listen(name, port):
+        return build_deployment(name, container={"ports": [{"containerPort": 80, "hostPort": port}]})
+
+    assert "host ports" in warn("steps.b.pods.second.phase", listen("first", 80), listen("second", 80))
+    assert warn("steps.b.pods.second.phase", listen("first", 80), listen("second", 81)) == ""
+
+
+@pytest.mark.parametrize(
+    ("webhook", "decided"),
+    [
+        (build_webhook("Validating"), ["answer", "phase"]),
+        (build_webhook("Validating", ["deployments"], "apps"), ["answer", "phase"]),
+        (build_webhook("Mutating"), ["answer", "phase", "status_class"]),
+        (build_webhook("Mutating", ["services"]), []),
+        (build_webhook("Mutating", operation="DELETE"), []),
+        (build_webhook("Mutating", objectSelector={"matchLabels": {"app": "first"}}), []),
+        (build_webhook("Mutating", namespaceSelector={"matchLabels": {"injection": "enabled"}}), []),
+    ],
+)
+def test_an_omitted_webhook_decides_only_what_it_would_judge(warn, webhook, decided):
+    objects = build_deployment("first"), build_deployment("second"), webhook
+    owners = {"answer": "steps.b", "phase": "steps.b.pods.second", "status_class": "steps.b.pods.second"}
+    warnings = {name: warn(f"{owner}.{name}", *objects) for name, owner in owners.items()}
+    assert [name for name, warning in warnings.items() if "webhook judge.example.com" in warning] == decided
+
+
+@pytest.mark.parametrize(("memory", "is_decided"), [("1Gi", False), ("2500Mi", True), ("8Gi", False)])
+def test_the_threshold_of_the_article_decides_a_pod_that_would_fit_with_the_default(warn, memory, is_decided):
+    objects = build_deployment("first", memory=memory), build_deployment("second")
+    assert ("2Gi" in warn("steps.a.pods.first.phase", *objects, has_article_threshold=True)) == is_decided
+    assert warn("steps.a.pods.first.phase", *objects) == ""
+
+
+@pytest.mark.parametrize(
+    ("quota", "cases", "is_added"),
+    [
+        ((), "", True),
+        ([build_quota({"pods": "5"})], "", False),
+        ([build_quota({"pods": "5"}, "elsewhere")], 'namespace = "lab"\n', True),
+        ([build_quota({"pods": "5"})], "stages.quota.default_quota = true\n", True),
+        ((), "stages.quota.default_quota = false\n", False),
+    ],
+)
+def test_the_quota_of_the_article_gives_way_to_one_that_reaches_the_pods(tmp_path, quota, cases, is_added):
+    assert has_default_quota(load(tmp_path, [build_deployment("first"), *quota], cases)) == is_added
