@@ -50,23 +50,22 @@ class Comparison:
 
     @property
     def result(self):
+        if self.judgement.stand_in:
+            return "declared" if self.meets_stand_in else "different"
         if self.judgement.verdict is Verdict.UNKNOWN:
             # The amounts that follow depend on the other pods.
             reason = re.split(r"[,;]", self.rejection)[0].strip("[")
             return "rejected" if reason and reason in self.judgement.reason else "different"
-        if self.judgement.verdict is Verdict.HELD and self.expected is not None:
-            return "equal"
-        return "declared" if self.judgement.warning and self.meets_stand_in else "different"
+        return "equal" if self.judgement.verdict is Verdict.HELD and self.expected is not None else "different"
 
     @property
     def meets_stand_in(self):
-        """Whether the lab charges a quota for fewer replicas than the plain cluster, or adds the article's to it."""
+        """Whether the lab charges a quota for fewer replicas than the plain cluster."""
         namespace = self.folder.get_namespace(self.workload)
         if namespace not in self.folder.list_namespaces("ResourceQuota"):
             return False
         neighbours = [other for other in self.folder.workloads if self.folder.get_namespace(other) == namespace]
-        has_replicas = any(count_replicas(other) > 1 for other in neighbours)
-        return has_replicas or (self.stage == "quota" and self.folder.has_default_quota)
+        return any(count_replicas(other) > 1 for other in neighbours)
 
     def format_claim(self, name):
         expected = self.expression if self.expected is None else repr(self.expected)

@@ -6,6 +6,7 @@ folders.
 
 import json
 import re
+from collections import Counter
 
 import pytest
 import yaml
@@ -13,11 +14,12 @@ import yaml
 from lab.core.model import UsageError, Verdict
 from lab.experiment.loading import read_experiment
 from lab.runner.validation import validate_settings
-from tests.e2e import generated_releases
+from tests.e2e import generated_programs, generated_releases
 from tests.e2e.generated_folders import KINDS, get_name, get_pod_spec
 from tests.e2e.generated_releases import DESCRIBE_POD
 from tests.e2e.generated_steps import ENDING, KUBELET, TARGET_MIB, VICTIM_MIB, generate
 from tests.e2e.oracles import SEED, build_plan, format_claim, format_namespace, measure, start_cluster
+from tests.e2e.plain_programs import collect_values
 from tests.e2e.plain_releases import collect_answers
 from tests.e2e.plain_steps import collect_fates
 
@@ -25,7 +27,8 @@ pytestmark = [pytest.mark.scenario, pytest.mark.ci]
 
 FOLDERS = generate(SEED, 5)
 RELEASES = generated_releases.generate(SEED, 6)
-IN_CI = [FOLDERS[0], *RELEASES[:2]]
+APPLICATIONS = generated_programs.generate(SEED, 4)
+IN_CI = [FOLDERS[0], *RELEASES[:2], APPLICATIONS[0]]
 PLAN = build_plan("steps")
 CAUSE = re.compile(r'violates PodSecurity "\w+|ValidatingAdmissionPolicy|Insufficient \w+')
 
@@ -104,6 +107,38 @@ def write_release(path, release, answers):
     return write_folder(path, release.namespace, settings, objects, texts), claims
 
 
+def list_value_claims(name, replicas):
+    """Return by ID the expressions that hold for all replicas. Where these differ, the ID ends with `-varies`."""
+    claims = {f"{name}-answer": f"steps['{name}'].answer == '{'accepted' if replicas else 'refused'}'"}
+    for number, key in enumerate(dict.fromkeys(key for values in replicas for key in values)):
+        first, *others = dict.fromkeys(values[key] for values in replicas if key in values)
+        identifier = f"{name}-{number}-varies" if others else f"{name}-{number}"
+        claims[identifier] = f"(steps.look.pods['{name}'].{key}) == {first!r}"
+    return claims
+
+
+def write_application(path, application, values, *, real_images):
+    """Return the folder and its expressions. Each workload has a step of its own, which tells whether it is refused."""
+    names = [name for name, trait in application.traits.items() if not (real_images and trait.needs_lab_image)]
+    steps = [f'{{ name = "{name}", apply = ["{name}"], until = "0 s" }}' for name in names]
+    for name in names:
+        state = {"restarted": "restarted", "finished": "Succeeded"}.get(application.traits[name].state)
+        if state and real_images:
+            steps.append(f'{{ name = "{name}-state", wait = "pod {name} {state}" }}')
+    steps.append('{ name = "look", wait = "15 s" }')
+    settings = f"node.real_images = {json.dumps(real_images)}\nsteps = [{', '.join(steps)}]\n"
+    claims = {key: text for name in names for key, text in list_value_claims(name, values[name]).items()}
+    objects = application.list_objects(names) + [application.workloads[name] for name in names]
+    texts = [format_claim(name, "steps", text) for name, text in claims.items()]
+    return write_folder(path, None, settings, objects, texts), claims
+
+
+def compare_verdict(identifier, judgement):
+    if judgement.verdict is Verdict.UNKNOWN:
+        return "undecided"
+    return "equal" if judgement.verdict is Verdict.HELD and not identifier.endswith("-varies") else "different"
+
+
 def list_cases(folders):
     return [pytest.param(item, id=item.name, marks=() if item in IN_CI else pytest.mark.e2e) for item in folders]
 
@@ -160,6 +195,29 @@ def test_the_releases_in_ci_reach_every_kind_with_and_without_the_key():
     assert {bool(release.namespace) for release in releases} == {True, False}
     for release in releases:
         assert {"namespace" in workload["metadata"] for workload in release.entered} == {True, False}
+
+
+@pytest.mark.parametrize("application", list_cases(APPLICATIONS))
+def test_each_value_is_that_of_a_plain_cluster_or_decides_no_verdict(cluster, load_lab, application, tmp_path):
+    values = collect_values(cluster, application)
+    results = Counter()
+    faults = []
+    for real_images in (False, True):
+        path, claims = write_application(tmp_path / str(real_images), application, values, real_images=real_images)
+        lab = load_lab(read_experiment(path))
+        validate_settings(PLAN, lab)
+        judgements = measure(PLAN, lab, cluster)
+        for identifier, expression in claims.items():
+            result = compare_verdict(identifier, judgements[identifier])
+            results[real_images, result] += 1
+            print(f"{real_images=}: {result}: {expression}: {judgements[identifier].reason}")
+            if result == "different":
+                faults.append(f"{real_images=}: {expression}: {judgements[identifier].reason}")
+
+    assert not faults, "\n".join([f"LAB_TEST_SEED={SEED}: {tmp_path}", *faults])
+    # A lab that knew nothing would differ in nothing either.
+    assert results[True, "equal"] > 2 * results[True, "undecided"], results
+    assert results[True, "equal"] + results[False, "equal"] > results.total() / 2, results
 
 
 @pytest.mark.parametrize("folder", list_cases(FOLDERS))
