@@ -9,6 +9,7 @@ from lab.experiment.schema import to_tuple
 from lab.stages import by_name
 from lab.stages.common.values.declarations import Keys, Shape
 from lab.stages.common.values.pod_values import name_file
+from lab.stages.cpu.loads import select_neighbours
 
 CONDITIONS = ("Ready", "MemoryPressure", "DiskPressure", "PIDPressure", "NetworkUnavailable")
 RESOURCES = ("cpu", "memory", "pods", "ephemeral-storage", "hugepages-2Mi", "hugepages-1Gi")
@@ -38,6 +39,7 @@ def _list_keys(stage: str, experiment: Experiment) -> Keys:
         "container": list(dict.fromkeys(containers)),
         "step": [step.name for step in experiment.steps],
         "file": [name_file(file) for file in files],
+        "neighbour": select_neighbours(experiment),
         "condition": CONDITIONS,
         "resource": RESOURCES,
     }

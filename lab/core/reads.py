@@ -9,7 +9,7 @@ Keys = tuple[str | int | None, ...]
 """The way to a value in a stage's view, such as ``("pods", "web", "phase")``. None stands for any key."""
 PODS = "pods"
 """The name of the value that says which pods exist."""
-_COLLECTIONS = ("steps", "runs", PODS, "containers")
+_COLLECTIONS = ("steps", "runs", "neighbours", PODS, "containers")
 _CGROUPS = ("pod", "container")
 
 

@@ -12,11 +12,8 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
 from lab.core.formatting import MIB, count, format_mib, join_with_and
-from lab.core.model import JSON, ParseError
 from lab.kubernetes.node_facts import parse_node_facts
-from lab.manifest.workloads import get_limits
 from lab.observe.node import NodeSnapshot
-from lab.observe.pods import parse_pod_list
 from lab.report import article_claims as article
 from lab.report.article_cpu import has_block_in_last_pod, has_equal_demands
 from lab.report.versions import name_in_sentence
@@ -25,12 +22,10 @@ from lab.results.tables import StageTable
 from lab.rules import cgroups, ranking
 from lab.rules.cgroups import BEST_EFFORT, BURSTABLE, GUARANTEED
 from lab.rules.qos import classify
-from lab.rules.quantities import parse_quantity
 from lab.rules.ranking import RankedPod
 from lab.stages.common.values.tables import Labels
 from lab.stages.cpu.observation import Shares, group_cores, is_complete, list_valid
-from lab.stages.cpu.report import compute_share_by_weight, list_rival_weights
-from lab.stages.cpu.window import WindowUsage
+from lab.stages.cpu.prediction import Prediction, list_rival_weights, predict
 from lab.stages.eviction.observation import Evictions
 from lab.stages.eviction.repetition import compute_request_bytes
 from lab.stages.quota import DEFAULT_SPEC, QuotaAnswers
@@ -121,25 +116,19 @@ def _explain_quota(answers: QuotaAnswers, attempt: Reading, labels: Labels) -> I
 
 
 def _explain_cpu(shares: Shares, attempt: Reading, labels: Labels) -> Iterator[str]:
-    if not is_complete(shares):
+    # The table of several neighbours has the prediction for each.
+    if not is_complete(shares) or shares.further:
         return
     for name in dict.fromkeys([shares.compare[0], shares.compare[-1]]):
-        by_weight = compute_share_by_weight(shares, name)
-        if by_weight is None:
+        prediction = predict(shares, name)
+        if prediction is None:
             continue
         usage = list_valid(shares, name)[0].usage
         own_weight, rival_weight = (_name_weight(*weight) for weight in list_rival_weights(usage))
         qos = f"was {usage.target_class}"
         if usage.target_class == usage.neighbour_class:
             qos = "had the neighbour's class"
-        share = f"{by_weight:.3f} of {count(shares.cpus, 'core')}"
-        cap_cores, cap = min(_list_caps(usage, _read_spec(attempt, name)), key=lambda cap: cap[0])
-        if cap_cores < by_weight:
-            result = f"the weights would allow it {share}, but {cap}"
-        elif usage.demand.fills_node:
-            result = f"the weights alone give it {share}"
-        else:
-            result = f"the weights give it {share}, and more if the neighbour leaves a CPU idle"
+        result = _explain_prediction(prediction, shares.cpus)
         received = statistics.median(group_cores(shares)[name])
         sentence = f"{_name_pods([name], labels)} {qos}, so {own_weight} competed with {rival_weight}: {result}"
         yield f"{sentence[0].upper()}{sentence[1:]}, and it received {received:.3f}."
@@ -156,28 +145,22 @@ def _name_weight(cgroup: str, weight: str | None) -> str:
     return f"{owner} weight of {weight}"
 
 
-def _read_spec(attempt: Reading, name: str) -> JSON:
-    """Return the spec of a pod of the cpu stage as the API server stored it. It is empty if it cannot be read."""
-    try:
-        pods = parse_pod_list(attempt.raw().get(f"pods-1-{name}.json", ""))
-    except ParseError:
-        return {}
-    return next((dict(pod.spec) for pod in pods if pod.name == name), {})
-
-
-def _list_caps(usage: WindowUsage, spec: JSON) -> list[tuple[float, str]]:
-    """Return the cores beyond which a pod cannot go whatever its weight, each with a clause that says why."""
-    processes = usage.demand.target
-    subject = "its one busy process" if processes == 1 else f"its {processes} busy processes"
-    caps = [(float(processes), f"{subject} can use only {processes}")]
-    containers = spec.get("containers", [])
-    busy = containers[:1] if usage.demand.cgroup == "target-container" else containers
-    for owners in ([spec], busy):
-        limits = [get_limits(owner).get("cpu") for owner in owners]
-        if limits and None not in limits:
-            cores = float(sum(parse_quantity(str(limit)) for limit in limits))
-            caps.append((cores, f"its CPU limit is {cores:g}"))
-    return caps
+def _explain_prediction(prediction: Prediction, cpus: int) -> str:
+    """Return a clause with the predicted cores, and what bounds them."""
+    share = f"{prediction.by_weight:.3f} of {count(cpus, 'core')}"
+    available = max(prediction.by_weight, prediction.left_by_neighbour)
+    if prediction.cores == prediction.by_weight:
+        return f"the weights alone give it {share}"
+    if available == prediction.by_weight:
+        offer = f"the weights would allow it {share}"
+    else:
+        offer = f"the weights would give it {share}, and the neighbour leaves it {available:g}"
+    if prediction.cores == available:
+        return offer
+    if prediction.limit < prediction.processes:
+        return f"{offer}, but its CPU limit is {prediction.limit:g}"
+    subject = "its one busy process" if prediction.processes == 1 else f"its {prediction.processes} busy processes"
+    return f"{offer}, but {subject} can use only {prediction.processes}"
 
 
 def _explain_eviction(evictions: Evictions, attempt: Reading, labels: Labels) -> Iterator[str]:

@@ -66,18 +66,23 @@ def _describe_cpu(attempts: Sequence[tuple[Shares, Raw]]) -> Iterator[str]:
     loads: list[CpuLoad] = []
     windows_per_pod: list[int] = []
     for shares, raw in attempts:
-        loads += [_read_cpu_load(raw, window) for window in select_valid(shares) if window]
-        windows_per_pod += map(len, group_cores(shares).values())
+        for part in shares.rounds:
+            loads += [_read_cpu_load(raw, window) for window in select_valid(part) if window]
+            windows_per_pod += map(len, group_cores(part).values())
     if not loads:
         return
     cpus = _format_amount([shares.cpus for shares, _ in attempts], "CPU", "CPUs")
     own = _format_amount([load.pod_processes for load in loads], "busy process", "busy processes")
     competing = format_range([load.neighbour_processes for load in loads], "{:.0f}")
     yield f"On a node with {cpus}, one pod at a time ran {own} next to a neighbour pod that ran {competing}."
+    has_several = any(shares.further for shares, _ in attempts)
+    if has_several:
+        yield "Only one of the neighbours existed at a time."
     warmup = _format_amount([load.warmup_s for load in loads], "s")
     duration = _format_amount([load.window_s for load in loads], "s")
     yield f"After a warm-up of {warmup}, the lab measured the pod's CPU usage from `cpu.stat` for {duration}."
-    yield f"Each pod has {_format_amount(windows_per_pod, 'valid measurement', 'valid measurements')} per version."
+    measurements = _format_amount(windows_per_pod, "valid measurement", "valid measurements")
+    yield f"Each pod has {measurements} per version{' and neighbour' if has_several else ''}."
 
 
 def _describe_eviction(attempts: Sequence[tuple[Evictions, Raw]]) -> Iterator[str]:

@@ -250,11 +250,12 @@ def _explain_idle_cpus(plan: Plan, lab: Lab) -> list[str]:
     """
     if not any(stage.name == "cpu" for stage in plan.stages):
         return []
-    neighbour = loads.select_neighbour(lab.experiment)
-    processes = loads.count_written(lab.experiment, neighbour)
-    if not processes or processes >= int(lab.provider.describe_node().get("vcpus") or 0):
-        return []
-    return [f"the neighbour {neighbour} leaves CPUs idle; without `busy`, it runs a busy process for each CPU"]
+    cpus = int(lab.provider.describe_node().get("vcpus") or 0)
+    return [
+        f"the neighbour {name} leaves CPUs idle; without `busy`, it runs a busy process for each CPU"
+        for name in loads.select_neighbours(lab.experiment)
+        if 0 < loads.count_written(lab.experiment, name) < cpus
+    ]
 
 
 def explain_conflicts(plan: Plan, lab: Lab) -> list[str]:

@@ -20,8 +20,9 @@ from lab.experiment.schema import NODE
 from lab.manifest.numbers import convert_numerals
 from lab.manifest.pods import build_from_template, build_pod
 from lab.manifest.workloads import Workload
-from lab.results.identity import moved_objects, recorded, retyped_values
+from lab.results.identity import idle_neighbours, moved_objects, recorded, retyped_values
 from lab.results.identity.revisions import (
+    FIRST_WITH_IDLE_NEIGHBOURS,
     FIRST_WITH_KUBECTL_VALUES,
     FIRST_WITH_WRITTEN_LOADS,
     FIRST_WITHOUT_GUESSES,
@@ -64,6 +65,8 @@ def update_digests(
     """
     stage = by_name[attempt.stage]
     stored = {**stored, **_update_replaced_loads(stored, manifests, attempt, experiment)}
+    if find_revision(attempt) < FIRST_WITH_IDLE_NEIGHBOURS:
+        stored |= {key: manifests[key] for key in idle_neighbours.list_kept_busy(attempt, experiment)}
     if experiment.source_digest and attempt.extra.get(SOURCES) == experiment.source_digest:
         stored = {**stored, **manifests, **_select_templated(stored, experiment)}
         if not any(case.is_entered for case in experiment.cases.values()):
@@ -164,7 +167,7 @@ def _update_replaced_loads(
         return {}
     as_then = experiment.with_legacy_rendering if attempt.claim_digests is None else experiment
     digests = {}
-    for name in (loads.select_neighbour(experiment), *loads.select_pods(experiment)):
+    for name in (*loads.select_neighbours(experiment), *loads.select_pods(experiment)):
         key = f"manifest/{name}"
         if stored.get(key) == sha256_text(as_then.render(name, busy=loads.choose_default(experiment, name))):
             digests[key] = manifests[key]

@@ -49,14 +49,21 @@ class Demand:
     """
 
 
-def select_neighbour(experiment: Experiment) -> str:
-    """Return the name of the pod that competes for CPU. Unless cases.toml names one, it is the lab's ``neighbour``."""
-    return experiment.get_settings("cpu").neighbour or "neighbour"
+def select_neighbours(experiment: Experiment) -> tuple[str, ...]:
+    """Return the names of the pods that compete for CPU, one at a time. By default, that is the lab's ``neighbour``."""
+    return to_tuple(experiment.get_settings("cpu").neighbour, ("neighbour",))
+
+
+def is_idle(experiment: Experiment, name: str) -> bool:
+    """Return whether a pod is a neighbour with a written ``busy = 0``, which leaves the node idle."""
+    case = experiment.cases[name]
+    is_busy = any(case.get_load(container).busy for container in case.running_containers)
+    return name in select_neighbours(experiment) and "busy" in case.written_keys and not is_busy
 
 
 def select_pods(experiment: Experiment) -> tuple[str, ...]:
     """Return the names of the pods whose CPU usage is compared. The first pod is the baseline."""
-    others = tuple(name for name in experiment.pods if name != select_neighbour(experiment))
+    others = tuple(name for name in experiment.pods if name not in select_neighbours(experiment))
     return to_tuple(experiment.get_settings("cpu").compare, others)
 
 
@@ -73,21 +80,21 @@ def choose_default(experiment: Experiment, name: str, cpus: int = NEIGHBOURS) ->
 
     A measured pod gets one. The competing pod gets one for each of the node's ``cpus``, but at least two.
     """
-    return max(NEIGHBOURS, cpus) if name == select_neighbour(experiment) else 1
+    return max(NEIGHBOURS, cpus) if name in select_neighbours(experiment) else 1
 
 
 def choose_load(experiment: Experiment, name: str, cpus: int = NEIGHBOURS) -> dict[str, Any]:
     """Return the settings for what a pod's first container does in the cpu stage, such as ``{"busy": 1}``.
 
     The settings come from cases.toml, with two changes. If the user has set no busy processes, the stage adds its
-    default number of them. If the user has limited the container's lifetime (``lives_s``), the limit is removed, so
-    that the container does not exit during a measurement.
+    default number of them, except in an idle neighbour. If the user has limited the container's lifetime (``lives_s``),
+    the limit is removed, so that the container does not exit during a measurement.
     """
     case = experiment.cases[name]
     load = {key: getattr(case, key) for key in Load.__struct_fields__ if getattr(case, key) != getattr(Load(), key)}
     if case.lives_s:
         load["lives_s"] = 0
-    if not count_written(experiment, name):
+    if not count_written(experiment, name) and not is_idle(experiment, name):
         load["busy"] = choose_default(experiment, name, cpus)
     return load
 
@@ -100,18 +107,19 @@ def is_default(experiment: Experiment, name: str, cpus: int) -> bool:
 
 def count_processes(experiment: Experiment, name: str, cpus: int) -> int:
     """Return how many busy processes a pod should run. A pod whose template sets its own command counts as 1."""
+    if is_idle(experiment, name):
+        return 0
     if SPIN.strip() not in str(experiment.render_spec(name, **choose_load(experiment, name, cpus))):
         return 1
     return count_written(experiment, name) or choose_default(experiment, name, cpus)
 
 
-def describe_demand(experiment: Experiment, name: str, cpus: int, pods: Mapping[str, JSON]) -> Demand:
+def describe_demand(experiment: Experiment, name: str, neighbour: str, cpus: int, pods: Mapping[str, JSON]) -> Demand:
     """Return the conditions for a valid measurement of pod ``name``, such as the number of busy processes in each pod.
 
     ``pods`` has the specs that the API server stored, by pod name. The specs show whether the competing pod has a CPU
     limit. If it does, the measurement is valid even if some CPUs are idle.
     """
-    neighbour = select_neighbour(experiment)
     processes = count_processes(experiment, neighbour, cpus)
     spec = pods.get(neighbour) or experiment.render_spec(neighbour)
     has_limit = any("cpu" in owner.get("resources", {}).get("limits", {}) for owner in (spec, *list_containers(spec)))

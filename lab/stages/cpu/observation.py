@@ -6,16 +6,22 @@ import json
 import re
 import statistics
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any
 
 from lab.core.model import Raw
 from lab.kubernetes.node_facts import parse_node_facts
+from lab.manifest.workloads import get_mapping
 from lab.nodes import find_provider
 from lab.observe.pods import parse_lab_pods
 from lab.observe.starvation import PROVIDER
+from lab.rules.defaults import parse_resource_list, read_pod
+from lab.rules.pods import compute_pod_request
 from lab.stages.common.values.tables import format_range
 from lab.stages.cpu.window import WindowUsage, parse_window
+
+NEIGHBOURS_FILE = "neighbours.json"
+"""The names of the neighbours, if there are several. The files of each then start with its number, as in ``2-``."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -35,12 +41,14 @@ class Window:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Shares:
-    """The parsed results of the cpu stage: the share of the CPU that each pod received.
+    """The parsed results of the cpu stage: the share of the CPU that each pod received beside one neighbour.
 
     * ``compare``: the names of the pods, with the baseline first
     * ``turns``: the planned measurements as (repetition, pod), in execution order
     * ``windows``: all tries at those measurements, including the invalid ones
     * ``specs``: the spec of every pod that ran, as the API server stored it
+    * ``prefix``: what the names of its raw files start with
+    * ``further``: the results beside the other neighbours, if this is the first of several
     """
 
     seed: int
@@ -51,6 +59,24 @@ class Shares:
     windows: tuple[Window, ...]
     specs: Mapping[str, Mapping[str, Any]]
     provider: str = ""
+    neighbour: str = ""
+    enforces_limits: bool = True
+    prefix: str = ""
+    further: tuple[Shares, ...] = ()
+
+    @property
+    def rounds(self) -> list[Shares]:
+        """The results beside each neighbour."""
+        return [replace(self, further=()), *self.further]
+
+    @property
+    def is_one_of_several(self) -> bool:
+        """Whether the stage had other neighbours too."""
+        return bool(self.prefix)
+
+    def name_round(self, text: str) -> str:
+        """Return a text about these results that also names their neighbour, if the stage had several."""
+        return f"beside {self.neighbour}, {text}" if text and self.is_one_of_several else text
 
     @property
     def max_steal_difference(self) -> float | None:
@@ -64,26 +90,37 @@ class Shares:
 
 def parse(raw: Raw) -> Shares:
     """Parse the raw output of the cpu stage, and check each measurement for validity."""
+    if NEIGHBOURS_FILE not in raw:
+        return _parse_round(raw, "", "")
+    names = json.loads(raw[NEIGHBOURS_FILE])
+    first, *further = [_parse_round(raw, f"{number}-", name) for number, name in enumerate(names, start=1)]
+    return replace(first, further=tuple(further))
+
+
+def _parse_round(raw: Raw, prefix: str, neighbour: str) -> Shares:
+    """Parse the windows beside one neighbour. If its name is not given, the pod lists have it."""
     plan = json.loads(raw["plan.json"])
     turns = list_turns(plan["orders"])
+    # Legacy plans do not name the baseline: it was the first pod in alphabetical order.
+    compare = plan.get("compare") or sorted({name for _, name in turns})
     windows: list[Window] = []
     specs = {}
     for repetition, name in turns:
-        tries = _find_tries(raw, repetition, name)
+        tries = _find_tries(raw, prefix, repetition, name)
         if not tries:
             never = ("the window was not run",)
             windows.append(Window(repetition=repetition, pod=name, number=None, usage=None, problems=never))
             continue
         for number, label in tries.items():
             # Earlier revisions made all tries with one pod.
-            listing = raw.get(f"retry-pods-{label}.json") or raw[f"pods-{repetition}-{name}.json"]
-            pod = parse_lab_pods(listing)[name]
-            specs[name] = pod.spec
-            load = raw.get(f"controller-{label}.json")
-            usage, reasons = parse_window(raw[f"window-{label}.jsonl"], load, plan["params"], pod.uid)
+            listing = raw.get(f"{prefix}retry-pods-{label}.json") or raw[f"{prefix}pods-{repetition}-{name}.json"]
+            pods = parse_lab_pods(listing)
+            neighbour = neighbour or next((other for other in pods if other not in compare), "")
+            specs |= {other: pods[other].spec for other in (name, neighbour) if other in pods}
+            load = raw.get(f"{prefix}controller-{label}.json")
+            usage, reasons = parse_window(raw[f"{prefix}window-{label}.jsonl"], load, plan["params"], pods[name].uid)
             windows.append(Window(repetition=repetition, pod=name, number=number, usage=usage, problems=reasons))
-    # Legacy plans do not name the baseline: it was the first pod in alphabetical order.
-    compare = plan.get("compare") or sorted({name for _, name in turns})
+    kubelet = get_mapping(json.loads(raw.get("configz.json") or "{}"), "kubeletconfig")
     return Shares(
         seed=plan["seed"],
         order=plan["params"]["order"],
@@ -93,6 +130,9 @@ def parse(raw: Raw) -> Shares:
         windows=tuple(windows),
         specs=specs,
         provider=raw.get(PROVIDER, ""),
+        neighbour=neighbour,
+        enforces_limits=kubelet.get("cpuCFSQuota") is not False,
+        prefix=prefix,
     )
 
 
@@ -107,12 +147,12 @@ def list_turns(orders: Sequence[Sequence[str]]) -> list[tuple[int, str]]:
     return turns
 
 
-def _find_tries(raw: Raw, repetition: int, pod: str) -> dict[int, str]:
+def _find_tries(raw: Raw, prefix: str, repetition: int, pod: str) -> dict[int, str]:
     """Find the stored tries at measuring a pod in one repetition. Return a part of each file name, by try number.
 
     For example, the file ``window-1-web-2.jsonl`` (repetition 1, pod ``web``, try 2) gives ``{2: "1-web-2"}``.
     """
-    pattern = re.compile(rf"window-({repetition}-{re.escape(pod)}-(\d+))\.jsonl")
+    pattern = re.compile(rf"{prefix}window-({repetition}-{re.escape(pod)}-(\d+))\.jsonl")
     matches = filter(None, map(pattern.fullmatch, raw))
     return dict(sorted((int(match[2]), match[1]) for match in matches))
 
@@ -136,19 +176,20 @@ def select_valid(shares: Shares) -> list[ValidWindow | None]:
     If there are several, the one with the least CPU steal time is selected. In results from old releases of the lab,
     the most recent measurement is selected instead.
     """
-    valid = [((window.repetition, window.pod), _to_valid(window)) for window in shares.windows if not window.problems]
+    windows = [window for window in shares.windows if not window.problems]
+    valid = [((window.repetition, window.pod), _to_valid(window, shares.prefix)) for window in windows]
     if shares.max_steal_difference is not None:
         valid.sort(key=lambda entry: entry[1].usage.steal, reverse=True)
     last = dict(valid)
     return [last.get(turn) for turn in shares.turns]
 
 
-def _to_valid(window: Window) -> ValidWindow:
+def _to_valid(window: Window, prefix: str) -> ValidWindow:
     usage = window.usage
     cores = None if usage is None else usage.cores[usage.demand.cgroup]
     if usage is None or cores is None:
         raise ValueError(f"a valid window has no usage: {window}")
-    source = f"window-{window.repetition}-{window.pod}-{window.number}.jsonl:{usage.line}"
+    source = f"{prefix}window-{window.repetition}-{window.pod}-{window.number}.jsonl:{usage.line}"
     return ValidWindow(pod=window.pod, cores=cores, usage=usage, source=source)
 
 
@@ -183,6 +224,10 @@ def explain_missing(shares: Shares) -> str:
 
     Return an empty string if no measurement is missing.
     """
+    return next(filter(None, (part.name_round(_explain_missing_window(part)) for part in shares.rounds)), "")
+
+
+def _explain_missing_window(shares: Shares) -> str:
     open_turns = [turn for turn, window in zip(shares.turns, select_valid(shares), strict=True) if window is None]
     failed = [window for window in shares.windows if (window.repetition, window.pod) in open_turns]
     if not failed:
@@ -194,6 +239,15 @@ def explain_missing(shares: Shares) -> str:
     if window.usage and window.usage.steal > window.usage.max_steal:
         return f"{cause}; {find_provider(shares.provider).steal_remedy}"
     return cause
+
+
+def read_request(shares: Shares, pod: str) -> float | None:
+    """Return the cores that a pod requests, or None if it never ran."""
+    spec = shares.specs.get(pod)
+    if spec is None:
+        return None
+    request = compute_pod_request(read_pod(spec), "cpu", parse_resource_list(spec, "overhead"))
+    return float(request)
 
 
 def compute_ratio(shares: Shares) -> float | None:

@@ -1,19 +1,16 @@
-"""The tables, notes and chart of the cpu stage."""
+"""The tables and notes of the cpu stage."""
 
 from __future__ import annotations
 
 import statistics
-from collections.abc import Sequence
-from typing import Any
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
 
 from lab.core.formatting import count
 from lab.rules import cgroups
-from lab.rules.defaults import parse_resource_list, read_pod
-from lab.rules.pods import compute_pod_request
 from lab.stages.common.other_work.contention import summarize_load
 from lab.stages.common.values.tables import (
     UNKNOWN,
-    Columns,
     Entry,
     Labels,
     Measurement,
@@ -21,7 +18,6 @@ from lab.stages.common.values.tables import (
     TableSubject,
     Tone,
     format_range,
-    label_pods,
 )
 from lab.stages.cpu import steal
 from lab.stages.cpu.observation import (
@@ -30,26 +26,39 @@ from lab.stages.cpu.observation import (
     group_cores,
     is_complete,
     list_valid,
+    read_request,
     select_valid,
 )
+from lab.stages.cpu.prediction import LEAST_NOISE, RELATIVE_NOISE, predict
 from lab.stages.cpu.window import MIN_BUSY, WindowUsage
 from lab.stages.qos_class import choose_tone
 
-RELATIVE_NOISE = 0.15
-LEAST_NOISE = 0.04
-"""Two CPU figures that differ by no more than this, such as 0.50 and 0.53 cores, always count as equal in reports.
-
-If the figures of two Kubernetes versions count as equal, a report shows them as one range.
-"""
 WEIGHTS_CAPTION = (
     "The weights while each pod ran next to the neighbour. "
     "The kernel divides the CPU between the QoS slices and the Guaranteed pods first, and then within a slice"
 )
-MARKERS = "oDs^v"
+RECEIVED_CAPTION = "The received CPU is the median of a version's repetitions"
+PREDICTED_CAPTION = (
+    "The prediction is the pod's share by cpu.weight, or all that the neighbour cannot use, "
+    "but at most its limit and one core for each busy process"
+)
 
 
 def tables(shares: Shares, labels: Labels) -> list[Table]:
     """Return four tables: requested and received CPU, ``cpu.weight`` values, exact figures, and diagnostics."""
+    if not shares.further:
+        return _list_tables(shares, labels)
+    joined = []
+    for parts in zip(*(_list_tables(part, labels) for part in shares.rounds), strict=True):
+        entries = []
+        for part, table in zip(shares.rounds, parts, strict=True):
+            neighbour = labels.get(part.neighbour, part.neighbour)
+            entries += [replace(entry, row=(neighbour, *entry.row)) for entry in table.entries]
+        joined.append(replace(parts[0], index=("Neighbour", *parts[0].index), entries=entries))
+    return joined
+
+
+def _list_tables(shares: Shares, labels: Labels) -> list[Table]:
     return [
         _compare_with_requests(shares, labels),
         _list_weights(shares, labels),
@@ -61,12 +70,14 @@ def tables(shares: Shares, labels: Labels) -> list[Table]:
 def _compare_with_requests(shares: Shares, labels: Labels) -> Table:
     entries = []
     has_result = is_complete(shares)
+    has_predictions = shares.is_one_of_several
     for name, cores in group_cores(shares).items():
         row = (labels.get(name, name),)
-        request = _read_request(shares, name)
+        request = read_request(shares, name)
         received = _measure_share(statistics.median(cores), "{:.3f}", "cores") if has_result else None
         entries += [
             Entry(row, format_range([request], "{:.2f} cores"), "Requested"),
+            Entry(row, _format_prediction(shares, name, " cores"), "Predicted", is_default=not has_predictions),
             Entry.from_measurement(row, received, "Received", _choose_tone(shares, name), _name_cores(name)),
         ]
     if len(shares.compare) > 1:
@@ -77,9 +88,16 @@ def _compare_with_requests(shares: Shares, labels: Labels) -> Table:
         relative = None if ratio is None else _measure_share(ratio, "{:.1%}")
         entries += [
             Entry(row, "", "Requested"),
+            Entry(row, "", "Predicted", is_default=True),
             Entry.from_measurement(row, relative, "Received", _choose_tone(shares, last), _name_ratio(last)),
         ]
-    return Table(("Pod",), entries, caption="The received CPU is the median of a version's repetitions")
+    caption = f"{PREDICTED_CAPTION}. {RECEIVED_CAPTION}" if has_predictions else RECEIVED_CAPTION
+    return Table(("Pod",), entries, caption=caption)
+
+
+def _format_prediction(shares: Shares, pod: str, unit: str = "") -> str:
+    prediction = predict(shares, pod)
+    return f"{prediction.cores:.3f}{unit}" if prediction else UNKNOWN
 
 
 def _name_cores(pod: str) -> TableSubject:
@@ -93,15 +111,6 @@ def _name_ratio(pod: str) -> TableSubject:
 def _measure_share(value: float, template: str, unit: str = "") -> Measurement:
     tolerance = max(LEAST_NOISE, value * RELATIVE_NOISE)
     return Measurement(value=value, tolerance=tolerance, template=template, unit=unit)
-
-
-def _read_request(shares: Shares, pod: str) -> float | None:
-    """Return the cores that a pod requests, or None if it never ran."""
-    spec = shares.specs.get(pod)
-    if spec is None:
-        return None
-    request = compute_pod_request(read_pod(spec), "cpu", parse_resource_list(spec, "overhead"))
-    return float(request)
 
 
 def _choose_tone(shares: Shares, pod: str) -> Tone:
@@ -147,11 +156,10 @@ def _list_exact_shares(shares: Shares, labels: Labels) -> Table:
     for name, cores in group_cores(shares).items():
         median = statistics.median(cores) if cores else None
         label = labels.get(name, name)
-        by_weight = compute_share_by_weight(shares, name)
         entries += [
             Entry((label, "cores received, median"), format_range([median], "{:.3f}"), subject=_name_cores(name)),
             Entry((label, "cores received, range"), format_range(cores, "{:.3f}")),
-            Entry((label, "cores by cpu.weight alone"), format_range([by_weight], "{:.3f}")),
+            Entry((label, "cores predicted"), _format_prediction(shares, name)),
         ]
         if name == shares.compare[-1] and len(shares.compare) > 1:
             ratio = format_range([compute_ratio(shares)], "{:.1%}")
@@ -186,42 +194,26 @@ def _format_cores(usages: Sequence[WindowUsage], names: Sequence[str]) -> str:
     return format_range(totals, "{:.2f}")
 
 
-def list_rival_weights(usage: WindowUsage) -> list[tuple[str, str | None]]:
-    """Return (cgroup, ``cpu.weight``) for the two cgroups that competed in a CPU measurement, the measured pod's first.
-
-    If both pods have the same QoS class, the pod cgroups compete: ``[("target-pod", "20"), ("neighbour-pod", "39")]``.
-    Otherwise the QoS slices compete, such as ``besteffort`` and ``burstable``. A Guaranteed pod has no QoS slice, so
-    its pod cgroup competes directly with the other pod's slice.
-    """
-    rivals = []
-    for pod, qos in (("target-pod", usage.target_class), ("neighbour-pod", usage.neighbour_class)):
-        competes_itself = usage.target_class == usage.neighbour_class or qos == cgroups.GUARANTEED
-        cgroup = pod if competes_itself else str(qos).lower()
-        rivals.append((cgroup, usage.weights.get(cgroup)))
-    return rivals
-
-
-def compute_share_by_weight(shares: Shares, pod: str) -> float | None:
-    """Return the cores that ``cpu.weight`` alone would give a pod, if it and the competing pod could use every CPU.
-
-    For example, weights of 20 and 60 on a node with two CPUs give the pod 0.5 cores.
-    """
-    window = next(iter(list_valid(shares, pod)), None)
-    if window is None or None in (window.usage.target_class, window.usage.neighbour_class):
-        return None
-    (_, weight), (_, rival_weight) = list_rival_weights(window.usage)
-    if weight is None or rival_weight is None:
-        return None
-    return shares.cpus * float(weight) / (float(weight) + float(rival_weight))
-
-
 def notes(shares: Shares, labels: Labels) -> list[str]:
-    """Return the report's notes on idle CPUs, invalid measurements and CPU steal time, if there were any."""
-    return [note for note in (_describe_idle(shares), _describe_invalid(shares), steal.write_note(shares)) if note]
+    """Return the report's notes on missed predictions, idle CPUs, invalid measurements and CPU steal time."""
+    lines = []
+    for part in shares.rounds:
+        texts = [*_describe_misses(part, labels), _describe_idle(part), _describe_invalid(part)]
+        lines += [part.name_round(text) for text in texts]
+    return [line for line in (*lines, steal.write_note(shares)) if line]
+
+
+def _describe_misses(shares: Shares, labels: Labels) -> Iterator[str]:
+    for name, cores in group_cores(shares).items():
+        prediction = predict(shares, name)
+        if prediction and not prediction.is_near(received := statistics.median(cores)):
+            pod = labels.get(name, name)
+            yield f'the pod "{pod}" received {received:.3f} cores, which is not near the predicted {prediction.cores:.3f}'
 
 
 def _describe_idle(shares: Shares) -> str:
-    busy = [window.usage.busy for window in select_valid(shares) if window]
+    """A neighbour without a busy process is meant to leave the CPUs idle."""
+    busy = [window.usage.busy for window in select_valid(shares) if window and window.usage.demand.neighbour]
     if min(busy, default=1.0) >= MIN_BUSY:
         return ""
     return f"the loads kept the node's CPUs only {format_range(busy, '{:.0%}')} busy, so the pods may not have competed"
@@ -237,66 +229,3 @@ def _describe_invalid(shares: Shares) -> str:
     verb = "was" if len(invalid) == 1 else "were"
     subject = "as" if len(invalid) == 1 else "one of them as"
     return f"{count(len(invalid), 'invalid window')} {verb} {fate}, {subject} {' and '.join(example.problems)}"
-
-
-def draw(axes: Any, columns: Columns, labels: Labels) -> None:
-    """Plot the CPU cores that each pod received, with a point for each repetition.
-
-    Each combination of Kubernetes version and feature gates gets a row. Dashed lines mark the CPU requests. The last
-    pod's usage relative to the baseline pod is written on the right.
-    """
-    cells = [shares for _, shares in columns]
-    names: list[str] = []
-    for shares in cells:
-        names += shares.compare
-    pods = dict(label_pods(dict.fromkeys(names), labels))
-    requests = _list_requests(cells)
-    for request in requests:
-        axes.axvline(request, color="C6", linestyle="--", linewidth=1, zorder=0)
-    right = max(requests, default=0.0)
-    for y, shares in enumerate(cells):
-        _draw_cell(axes, y, shares, pods)
-        right = max([right, *_list_points(shares)])
-    axes.set_yticks(range(len(columns)), [label for label, _ in columns])
-    caption = "CPU cores received, one point per repetition"
-    if requests:
-        caption += "; dashed: requested"
-    if len(pods) > 1:
-        caption += "; on the right: the ratio to the first pod"
-    width = right * 1.05 if right else 1
-    axes.set(xlim=(0, width), ylim=(len(columns) - 0.5, -0.5), xlabel=caption)
-    axes.spines[["top", "right"]].set_visible(False)
-    axes.grid(axis="x", alpha=0.3)
-    axes.legend(loc="lower center", bbox_to_anchor=(0.5, 1.0), ncols=len(pods), frameon=False)
-
-
-def _list_requests(cells: Sequence[Shares]) -> list[float]:
-    """Return the distinct CPU requests of the measured pods, in cores and in ascending order."""
-    requests = set()
-    for shares in cells:
-        for name in shares.compare:
-            if request := _read_request(shares, name):
-                requests.add(request)
-    return sorted(requests)
-
-
-def _list_points(shares: Shares) -> list[float]:
-    points = []
-    for cores in group_cores(shares).values():
-        points += cores
-    return points
-
-
-def _draw_cell(axes: Any, y: int, shares: Shares, pods: Labels) -> None:
-    if points := _list_points(shares):
-        axes.plot([min(points), max(points)], [y, y], color="C7", alpha=0.4, lw=4, zorder=1)
-    received = group_cores(shares)
-    for name, cores in received.items():
-        # The baseline gets the first colour of the palette.
-        index = list(pods).index(name)
-        marker = MARKERS[index % len(MARKERS)]
-        label = pods[name] if y == 0 else None
-        axes.plot(cores, [y] * len(cores), linestyle="none", label=label, color=f"C{index}", marker=marker)
-    ratio = compute_ratio(shares)
-    if ratio is not None and len(received) > 1:
-        axes.annotate(f"{ratio:.1%}", (1.02, y), xycoords=("axes fraction", "data"), va="center")

@@ -1,7 +1,7 @@
 """The cpu stage: measure the CPU time that pods receive next to a busy neighbour pod, one pod at a time.
 
 A *window* is one period in which one pod is measured. Each repetition has a window for every pod. The order of the pods
-alternates between repetitions, or is random.
+alternates between repetitions, or is random. With several neighbours, all of that is done beside one after the other.
 
 Invalid windows are measured again at the end. A pod is also measured again if it met much more CPU steal time than
 another pod.
@@ -16,7 +16,7 @@ import statistics
 import time
 from collections import deque
 from contextlib import suppress
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, replace
 from fractions import Fraction
 from typing import Any
 
@@ -38,9 +38,10 @@ from lab.stages.common.other_work import quiet
 from lab.stages.common.other_work.contention import compute_allowance, compute_load, is_too_busy, order_pods
 from lab.stages.common.pod_use import PodUse
 from lab.stages.cpu import loads
-from lab.stages.cpu.loads import Demand, select_neighbour, select_pods
-from lab.stages.cpu.observation import explain_missing, list_turns, parse
-from lab.stages.cpu.report import draw, notes, tables
+from lab.stages.cpu.chart import draw
+from lab.stages.cpu.loads import Demand, select_neighbours, select_pods
+from lab.stages.cpu.observation import NEIGHBOURS_FILE, explain_missing, list_turns, parse
+from lab.stages.cpu.report import notes, tables
 from lab.stages.cpu.spoiling import SpoilWatch
 from lab.stages.cpu.steal import find_disturbance, write_note
 from lab.stages.cpu.values import RECORD
@@ -117,6 +118,7 @@ class Turn:
     valid ones that were repeated because of uneven steal time. A try on a busy host is not a failure.
     """
 
+    neighbour: str
     repetition: int
     pod: str
     tries: int = 0
@@ -131,9 +133,9 @@ class Turn:
 
 
 def compute_required_cpus(experiment: Experiment) -> dict[str, int]:
-    """Return, for each measured pod, how many CPUs a node needs to schedule that pod beside the competing busy pod."""
-    neighbour = select_neighbour(experiment)
-    reserved = _compute_request(experiment, neighbour) + _compute_request(experiment, "critical")
+    """Return, for each measured pod, how many CPUs a node needs to schedule that pod beside any of the neighbours."""
+    largest = max(_compute_request(experiment, neighbour) for neighbour in select_neighbours(experiment))
+    reserved = largest + _compute_request(experiment, "critical")
     # The kubelet reports an invalid value.
     with suppress(ParseError, AttributeError, TypeError, ValueError):
         reserved += Fraction(sum_reserved_milli(experiment.kubelet), 1000)
@@ -143,12 +145,12 @@ def compute_required_cpus(experiment: Experiment) -> dict[str, int]:
 def validate(setup: Setup) -> None:
     """Raise UsageError if a pod would be unschedulable, or a container would exit while its CPU usage is measured."""
     experiment = setup.experiment
-    neighbour = select_neighbour(experiment)
-    if neighbour in select_pods(experiment) or not select_pods(experiment):
-        raise UsageError(f"stages.cpu.compare: list at least one pod, and not the neighbour {neighbour}")
-    for name in (neighbour, *select_pods(experiment)):
+    neighbours = select_neighbours(experiment)
+    if not set(neighbours).isdisjoint(select_pods(experiment)) or not select_pods(experiment):
+        raise UsageError(f"stages.cpu.compare: list at least one pod, and not the neighbour {' or '.join(neighbours)}")
+    for name in (*neighbours, *select_pods(experiment)):
         case = experiment.cases[name]
-        turns = len(select_pods(experiment)) if name == neighbour else 1
+        turns = len(select_pods(experiment)) if name in neighbours else 1
         for container in case.running_containers[1:]:
             if case.get_load(container).busy and 0 < case.get_load(container).lives_s < turns * TURN_S:
                 key = f"cases.{name}.load.{container}.lives_s"
@@ -170,22 +172,26 @@ def _compute_request(experiment: Experiment, name: str) -> Fraction:
 
 def manifests(experiment: Experiment) -> dict[str, str]:
     """Return the YAML of everything that the cpu stage applies, such as the measured pods and their competitor."""
-    names = (select_neighbour(experiment), *select_pods(experiment))
+    names = (*select_neighbours(experiment), *select_pods(experiment))
     pods = {name: experiment.render(name, **loads.choose_load(experiment, name)) for name in names}
     return pods | experiment.render_stage("cpu", "critical", "namespace")
 
 
 def list_settings(experiment: Experiment) -> dict[str, Any]:
-    """Return the settings to store with a cpu result: the names of the measured pods and of the competing pod."""
-    neighbour = select_neighbour(experiment)
-    settings: dict[str, Any] = {"stages/cpu.compare": list(select_pods(experiment)), "stages/cpu.neighbour": neighbour}
-    if loads.count_written(experiment, neighbour):
-        settings[loads.WRITTEN_NEIGHBOUR] = "as written"
+    """Return the settings to store with a cpu result: the names of the measured pods and of the competing pods."""
+    neighbours = select_neighbours(experiment)
+    is_alone = len(neighbours) == 1
+    settings: dict[str, Any] = {
+        "stages/cpu.compare": list(select_pods(experiment)),
+        "stages/cpu.neighbour": neighbours[0] if is_alone else list(neighbours),
+    }
+    if written := [name for name in neighbours if loads.count_written(experiment, name)]:
+        settings[loads.WRITTEN_NEIGHBOUR] = "as written" if is_alone else written
     return settings
 
 
 def collect(ctx: StageContext) -> None:
-    """Measure each pod's CPU usage once per repetition, while a busy neighbour pod competes with it.
+    """Measure each pod's CPU usage once per repetition and neighbour, while that neighbour competes with it.
 
     The neighbour is paused between measurements, so that it does not delay the start of the next pod.
     """
@@ -196,15 +202,40 @@ def collect(ctx: StageContext) -> None:
 def _run_windows(ctx: StageContext) -> None:
     ctx.ensure_critical(wait=False)
     ctx.apply_objects(STAGE)
-    neighbour = _start_neighbour(ctx)
-    ctx.ensure_critical()
+    neighbours = select_neighbours(ctx.experiment)
     names = select_pods(ctx.experiment)
     orders = [order_pods(names, repetition, ctx.params["order"], ctx.seed) for repetition in range(ctx.params["pairs"])]
-    plan = {"orders": orders, "compare": names, "seed": ctx.seed, "params": dict(ctx.params)}
+    for position, name in enumerate(neighbours):
+        neighbour = _start_neighbour(ctx, name)
+        if position == 0:
+            ctx.ensure_critical()
+            _save_plan(ctx, orders)
+        ctx.script("pod_signal.py", "STOP", neighbour.uid)
+        turns = [Turn(name, repetition, pod) for repetition, pod in list_turns(orders)]
+        _measure_turns(_enter_round(ctx, position), turns, neighbour)
+
+
+def _save_plan(ctx: StageContext, orders: list[list[str]]) -> None:
+    plan = {"orders": orders, "compare": select_pods(ctx.experiment), "seed": ctx.seed, "params": dict(ctx.params)}
     ctx.save("plan.json", json.dumps(plan) + "\n")
     ctx.save("node.json", ctx.get_node_json())
-    ctx.script("pod_signal.py", "STOP", neighbour.uid)
-    _measure_turns(ctx, [Turn(repetition, name) for repetition, name in list_turns(orders)], neighbour)
+    if len(neighbours := select_neighbours(ctx.experiment)) > 1:
+        ctx.save(NEIGHBOURS_FILE, json.dumps(neighbours) + "\n")
+
+
+def _enter_round(ctx: StageContext, position: int) -> StageContext:
+    """Return the context for the windows beside one neighbour. Of several, each has its own files and progress."""
+    neighbours = select_neighbours(ctx.experiment)
+    if len(neighbours) == 1:
+        return ctx
+
+    def save(name: str, text: str) -> None:
+        ctx.save(f"{position + 1}-{name}", text)
+
+    def show_status(text: str, done: float) -> None:
+        ctx.status(f"beside {neighbours[position]}, {text}", (position + done) / len(neighbours))
+
+    return replace(ctx, save=save, status=show_status)
 
 
 def _measure_turns(ctx: StageContext, turns: list[Turn], neighbour: RunningPod) -> None:
@@ -315,7 +346,7 @@ def _measure_turn(ctx: StageContext, turn: Turn, neighbour: RunningPod, done: fl
     pod_list = ctx.kubectl.get_text("pods", "-A")
     ctx.save(listing, pod_list)
     specs = {pod["metadata"]["name"]: pod["spec"] for pod in parse_object(pod_list)["items"]}
-    demand = loads.describe_demand(ctx.experiment, turn.pod, _count_cpus(ctx), specs)
+    demand = loads.describe_demand(ctx.experiment, turn.pod, turn.neighbour, _count_cpus(ctx), specs)
     result = _run_window(ctx, turn.label, target, neighbour, demand)
     if result.validity is not Validity.VALID:
         displacement.check(ctx.cluster, ctx.experiment, ctx.list_pods().values())
@@ -323,8 +354,8 @@ def _measure_turn(ctx: StageContext, turn: Turn, neighbour: RunningPod, done: fl
     return result
 
 
-def _start_neighbour(ctx: StageContext) -> RunningPod:
-    name = select_neighbour(ctx.experiment)
+def _start_neighbour(ctx: StageContext, name: str) -> RunningPod:
+    """Start a neighbour, once all other pods are gone."""
     running = ctx.ensure_pods([name], **loads.choose_load(ctx.experiment, name, _count_cpus(ctx)))
     _wait_for_load(ctx, name, running[name])
     return running[name]
@@ -444,7 +475,7 @@ def seconds(experiment: Experiment, options: Options) -> float:
     plan = params(options)
     windows = len(select_pods(experiment)) * int(plan["pairs"])
     each_s = float(plan["warmup_s"]) + float(plan["window_s"]) + 6.0
-    return 4.0 + windows * each_s
+    return len(select_neighbours(experiment)) * (4.0 + windows * each_s)
 
 
 STAGE = Stage(
@@ -458,7 +489,7 @@ STAGE = Stage(
         pod_list="stages.cpu.compare",
         override=loads.choose_load,
         needs_running_pods=True,
-        companions=lambda experiment: (select_neighbour(experiment), "critical"),
+        companions=lambda experiment: (*select_neighbours(experiment), "critical"),
     ),
     manifests=manifests,
     settings=list_settings,

@@ -35,21 +35,23 @@ def find_disturbance(shares: Shares) -> Disturbance[Shares] | None:
     The returned object has a range of estimates for the pods' CPU usage without steal time, and CLAIM.md is checked
     against each. Return None if there was no steal time, or if a pod lacks a valid measurement.
     """
-    steal = group_steal(shares)
-    if not is_complete(shares) or not any(map(any, steal.values())):
+    stolen = [part for part in shares.rounds if is_complete(part) and any(map(any, group_steal(part).values()))]
+    if not stolen:
         return None
-    alternatives = [_restore(shares, raised=(), lowered=())]
+    restored = [_restore(part, raised=(), lowered=()) for part in shares.rounds]
+    alternatives = [restored]
     everyone = set(shares.compare)
-    for pods in [everyone, *({name} for name in shares.compare)]:
-        alternatives.append(_restore(shares, raised=pods, lowered=everyone - pods))
-        alternatives.append(_restore(shares, raised=everyone - pods, lowered=pods))
-    is_legacy = shares.max_steal_difference is None
+    for position, part in enumerate(shares.rounds):
+        for pods in [everyone, *({name} for name in shares.compare)]:
+            for raised, lowered in ((pods, everyone - pods), (everyone - pods, pods)):
+                extreme = _restore(part, raised=raised, lowered=lowered)
+                alternatives.append([*restored[:position], extreme, *restored[position + 1 :]])
     return Disturbance(
-        cause=describe_pod_steal(shares),
+        cause="; ".join(part.name_round(describe_pod_steal(part)) for part in stolen),
         remedy=find_provider(shares.provider).steal_remedy,
-        alternatives=alternatives,
-        keeps_verdicts=is_legacy,
-        is_severe=compute_steal_difference(steal) > MAX_STEAL_DIFFERENCE,
+        alternatives=[replace(first, further=tuple(further)) for first, *further in alternatives],
+        keeps_verdicts=stolen[0].max_steal_difference is None,
+        is_severe=any(compute_steal_difference(group_steal(part)) > MAX_STEAL_DIFFERENCE for part in stolen),
     )
 
 
@@ -80,8 +82,9 @@ def write_note(shares: Shares) -> str:
 
     The note is empty if the steal time stayed below ``NOTABLE_STEAL``, or if a measurement is missing.
     """
-    fractions = [fraction for pod_fractions in group_steal(shares).values() for fraction in pod_fractions]
-    if not is_complete(shares) or max(fractions) < NOTABLE_STEAL:
+    by_pod = [fractions for part in shares.rounds if is_complete(part) for fractions in group_steal(part).values()]
+    fractions = [fraction for pod_fractions in by_pod for fraction in pod_fractions]
+    if max(fractions, default=0.0) < NOTABLE_STEAL:
         return ""
     steal = format_range(fractions, "{:.1%}")
     return f"CPU steal time was {steal}, so the pods may have received that much less than on an idle machine"

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import statistics
 from collections.abc import Callable
+from dataclasses import replace
 
 from lab.stages.common.values.declarations import (
     NOT_COMPARED,
@@ -11,6 +12,8 @@ from lab.stages.common.values.declarations import (
     Alias,
     Collection,
     Field,
+    Include,
+    Place,
     Record,
     Rule,
     locate_pod,
@@ -44,6 +47,14 @@ def _select_compared_pod(shares: Shares) -> dict[str, Shares]:
     return {shares.compare[-1]: shares}
 
 
+def _select_rounds(shares: Shares) -> dict[str, Shares]:
+    return {part.neighbour: part for part in shares.rounds}
+
+
+def _locate_round(place: Place, neighbour: str, shares: Shares) -> Place:
+    return replace(place, title=f"beside {neighbour}:") if shares.is_one_of_several else place
+
+
 def _declare_usage(read: Callable[[ValidWindow], float | None], quantity: str) -> Field[ValidWindow | None]:
     return Field(
         "",
@@ -73,16 +84,25 @@ COMPARED_POD = Record[Shares](
     [Field("", compute_ratio, quantity="CPU against the first pod", rule=Rule(is_sampled=True, is_aggregate=True))],
     locate=locate_pod,
 )
-RECORD = Record[Shares](
+ROUND = Record[Shares](
     [
         Collection("", WINDOW, _select_windows),
         Collection("", COMPARED_POD, _select_compared_pod),
         Collection("pods", POD, _select_pod_cores, "pod"),
         Alias(Field("ratio", compute_ratio)),
+    ],
+    locate=_locate_round,
+)
+RECORD = Record[Shares](
+    [
+        Collection("", ROUND, _select_rounds),
+        # Without the name of a neighbour, a claim reads the values beside the first one.
+        Alias(Include(ROUND, lambda shares: shares)),
         # The names of earlier releases.
         Alias(Field("control", lambda shares: _compute_median(_read_cores(shares, 0)))),
         Alias(Field("control_all", lambda shares: _read_cores(shares, 0))),
         Alias(Field("empty", lambda shares: _compute_median(_read_cores(shares, -1)))),
         Alias(Field("empty_all", lambda shares: _read_cores(shares, -1))),
-    ]
+    ],
+    extras=[Alias(Collection("neighbours", ROUND, _select_rounds, "neighbour"))],
 )

@@ -8,6 +8,7 @@ from typing import Protocol
 
 from lab.core.model import JSON, Interrupted, UsageError
 from lab.experiment.model import Experiment
+from lab.experiment.schema import to_tuple
 from lab.kubernetes.client.status import Status, read_status
 from lab.kubernetes.contract import PROJECT_FOLDER
 from lab.nodes.host import Command, Deadline
@@ -48,9 +49,13 @@ class Extend(Protocol):
         """Go on watching the named pods. ``is_last`` says that no other pods follow them."""
 
 
+def _select_neighbour(experiment: Experiment) -> str:
+    return next(iter(to_tuple(experiment.get_settings("watch").neighbour)), "")
+
+
 def select_pods(experiment: Experiment) -> tuple[str, ...]:
     """Return the neighbour, if there is one, and the pods to watch."""
-    neighbour = experiment.get_settings("watch").neighbour
+    neighbour = _select_neighbour(experiment)
     names = list(experiment.select_pods("watch"))
     if neighbour:
         names.insert(0, neighbour)
@@ -59,7 +64,7 @@ def select_pods(experiment: Experiment) -> tuple[str, ...]:
 
 def select_watched(experiment: Experiment) -> list[str]:
     """Return the pods to watch, without the neighbour."""
-    neighbour = experiment.get_settings("watch").neighbour
+    neighbour = _select_neighbour(experiment)
     return [name for name in select_pods(experiment) if name != neighbour]
 
 
@@ -99,8 +104,8 @@ def _run_windows(ctx: StageContext, should_stop: ShouldStop | None, extend: Exte
     ctx.save("plan.json", json.dumps(plan) + "\n")
     ctx.apply_objects(by_name["watch"])
     ctx.wait_healthy()
-    if settings.neighbour:
-        _start_neighbour(ctx, settings.neighbour)
+    if neighbour := _select_neighbour(ctx.experiment):
+        _start_neighbour(ctx, neighbour)
     for number, window in enumerate(windows, start=1):
         ctx.status(", ".join(window["pods"]), (number - 1) / len(windows))
         run_window(ctx, number, window["pods"], should_stop, extend)

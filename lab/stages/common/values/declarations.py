@@ -579,7 +579,7 @@ class Alias(Declaration[T]):
     It can be a second name, such as ``class`` for ``status_class``, or a derived value, such as ``ratio``.
     """
 
-    declaration: Field[T] | Nested[T]
+    declaration: Declaration[T]
 
     @override
     def add_to_view(self, item: T, listed: dict[str, Any], extras: dict[str, Any]) -> None:
