@@ -10,6 +10,7 @@ from dataclasses import dataclass, replace
 from datetime import date
 from functools import cached_property
 
+from lab.claims.code_blocks import find_heading
 from lab.claims.headlines import VERSIONS, fill_headline, is_supported, join_values
 from lab.claims.language import NOT_MEASURED, Claim
 from lab.core import node_scripts
@@ -80,7 +81,7 @@ class Analysis:
     """The results of one environment and the claims about them.
 
     ``labels`` maps pod names to display names. ``others`` are the results that are shown apart from these.
-    ``heading`` is that of CLAIM.md.
+    ``claims_text`` is the content of CLAIM.md.
 
     Every report is made from analyses: the summary, the HTML page, JUnit and the diff. An analysis holds *judgements*,
     each of which is a verdict with its claim and its reason.
@@ -92,13 +93,18 @@ class Analysis:
     labels: Mapping[str, str]
     experiment: Experiment
     others: Sequence[Group] = ()
-    heading: str = ""
+    claims_text: str = ""
     warnings: Sequence[str] = ()
     """What errors in the experiment's files leave undecided."""
     is_partial: bool = False
     """Whether it leaves out stored results, and so cannot tell what was never measured."""
     focus: Sequence[Cell] = ()
     """The cells that headlines describe instead of the usual ones. They have the same feature gates."""
+
+    @cached_property
+    def heading(self) -> str:
+        """The question that the experiment asks, or an empty string."""
+        return find_heading(self.claims_text)
 
     @property
     def measured_stages(self) -> list[str]:
@@ -368,12 +374,12 @@ class Analysis:
         return f"Measurements on {labels}"
 
     def effects(self, cells: Sequence[Cell]) -> list[EffectRow]:
-        """Return a row for each effect measured on any of these cells, bad effects first."""
+        """Return a row for each effect measured on any of these cells, in the order of CLAIM.md."""
         rows = []
         for claim in self.claims:
             if row := self.evaluate_effect(claim, cells):
                 rows.append(row)
-        return sorted(rows, key=lambda row: not row.has_bad_value)
+        return rows
 
     def evaluate_effect(self, claim: Claim, cells: Sequence[Cell]) -> EffectRow | None:
         """Return the row of a claim's effect, or None if it has none or none of these cells has its stage."""
@@ -512,7 +518,7 @@ def _format_reason(judgement: Judgement) -> str:
 
 
 def build_analyses(
-    groups: Sequence[Group], claims: Sequence[Claim], experiment: Experiment, heading: str = ""
+    groups: Sequence[Group], claims: Sequence[Claim], experiment: Experiment, claims_text: str = ""
 ) -> list[Analysis]:
     """Return an analysis for every group."""
     analyses = []
@@ -524,7 +530,7 @@ def build_analyses(
             labels=experiment.labels,
             experiment=experiment,
             others=[other for other in groups if other is not group],
-            heading=heading,
+            claims_text=claims_text,
         )
         analyses.append(analysis)
     return analyses

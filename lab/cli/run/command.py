@@ -120,7 +120,7 @@ def _show_plan(lines: Sequence[str], plan: Plan, lab: Lab, flags: Flags) -> None
 
     for line in lines:
         _show_plan_line(line, flags)
-    for warning in _list_unused_flags(flags) + list_warnings(plan, lab):
+    for warning in _list_unused_flags(flags, plan) + list_warnings(plan, lab):
         console.warn(warning)
     if flags.dask and lab.experiment.edited_scripts:
         console.warn("Dask workers use the node scripts of their own installation: make your edits there too")
@@ -134,12 +134,14 @@ def _show_plan_line(line: str, flags: Flags) -> None:
         console.say(line)
 
 
-def _list_unused_flags(flags: Flags) -> list[str]:
+def _list_unused_flags(flags: Flags, plan: Plan) -> list[str]:
     warnings = []
     if flags.seed is not None and flags.order != "random":
         warnings.append("--seed has no effect without --order random")
     if flags.quick and (flags.reps or 1) > 1:
         warnings.append("--reps has no effect with --quick, which runs one repetition")
+    elif flags.reps and plan.stages and not any(stage.repeats for stage in plan.stages):
+        warnings.append("--reps has no effect, because each of the planned stages runs only once")
     return warnings
 
 

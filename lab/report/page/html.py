@@ -13,10 +13,10 @@ from markdown_it import MarkdownIt
 from markupsafe import Markup
 
 from lab.core import markdown
-from lab.report import pictures
 from lab.report.analysis import PLACEHOLDER, Analysis, format_value
 from lab.report.frames import list_values
 from lab.report.opening import format_title
+from lab.report.summary import pictures
 from lab.report.summary.blocks import Chart
 from lab.report.summary.layout import lay_out, unlink
 from lab.report.versions import name_exactly

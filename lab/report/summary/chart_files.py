@@ -24,6 +24,8 @@ def list_charted_stages(analysis: Analysis) -> list[str]:
 def update_charts(folder: Path, analysis: Analysis, warn: Callable[[str], None]) -> None:
     """Draw the charts that the summary shows, unless their files were drawn from the same attempts and texts."""
     for stage in list_charted_stages(analysis):
+        if not analysis.stages[stage].has_chart_file:
+            continue
         file = folder / f"{stage}.svg"
         comparison = analysis.group.tables[stage]
         attempts = [[attempt.place, attempt.started] for attempt in comparison.attempts]
@@ -32,7 +34,7 @@ def update_charts(folder: Path, analysis: Analysis, warn: Callable[[str], None])
         marker = f"<!-- node lab {__version__}, results {digest[:16]} -->\n".encode()
         if file.is_file() and file.read_bytes().endswith(marker):
             continue
-        from lab.report.pictures import render_file
+        from lab.report.summary.pictures import render_file
 
         move_aside(file, lambda text: _DARK_STYLE in text, warn)
-        write_atomically(file, render_file(analysis, stage, "svg") + marker)
+        write_atomically(file, render_file(analysis, comparison, "svg") + marker)

@@ -8,13 +8,11 @@ from dataclasses import replace
 
 from lab.core.bundled import BUNDLED
 from lab.core.markdown import protect
-from lab.core.model import Cell
 from lab.core.texts import read_if_possible
 from lab.report import article_claims as article
 from lab.report.analysis import PLACEHOLDER, Analysis
 from lab.report.article import remarks as article_remarks
 from lab.report.article import reproduction
-from lab.report.article.findings import list_findings
 from lab.report.explanations import explain_stage
 from lab.report.kinds import describe_further_kinds
 from lab.report.method import describe_stage_method
@@ -27,7 +25,6 @@ from lab.report.summary.blocks import (
     Chart,
     Code,
     Collapsed,
-    Effects,
     Heading,
     LinkedValues,
     Notes,
@@ -35,6 +32,8 @@ from lab.report.summary.blocks import (
     TextTable,
 )
 from lab.report.summary.chart_files import list_charted_stages
+from lab.report.summary.effects import build_effects, split_cells
+from lab.report.summary.method import lay_out_method, lay_out_prediction
 from lab.report.summary.runs import describe_newest_run
 from lab.report.tables.evidence import quote_rankings
 from lab.report.tables.grids import Grid, fits_page, split
@@ -43,19 +42,17 @@ from lab.report.tables.pods import build_pod_grids
 from lab.report.versions import explain_gates, name_cells, name_exactly
 from lab.results.grid import ResultGrid
 from lab.results.reading import Reading
-from lab.rules.qos import FIX_GATE
 
 HOW_TO_READ = Paragraph(
     "Each claim's prediction and falsification condition were recorded before the measurement. "
-    "*held*: as predicted. *missed*: the prediction was wrong, but the claim is not falsified. *unknown*: a value "
-    f"is missing, which is never a pass. `{PLACEHOLDER}`: not applicable to that version, or not measured."
+    "*held*: as predicted. *missed*: the prediction was wrong, but the claim is not falsified. *unknown*: the lab "
+    f"cannot tell, which is never a pass. `{PLACEHOLDER}`: not applicable to that version, or not measured."
 )
 PROMINENT = re.compile(
     r"^## (?P<title>What to do|What this cannot conclude)\n(?P<text>.*?)(?=^## |\Z)", flags=re.MULTILINE | re.DOTALL
 )
 """The sections of ``notes.md`` that stand near the top."""
 COLUMNS = "In the tables that follow, a column that names no version applies to every version"
-MAX_EFFECT_COLUMNS = 4
 MAX_OPEN_CLAIMS = 10
 """More claims than these are collapsed, if a table of effects gives the overview."""
 NOT_COMPARABLE = "Results from other kinds of nodes share no table with those above."
@@ -91,6 +88,7 @@ def lay_out(analyses: Sequence[Analysis], grid: ResultGrid[Reading], notes: str)
     for section in PROMINENT.finditer(advice):
         if text := section["text"].strip():
             yield from (Heading(2, section["title"]), Notes(text, "advice"))
+    yield from lay_out_prediction(first)
     yield from _lay_out_evidence(first, 2, is_first=True)
     if elsewhere:
         yield Heading(2, "Other results", "other-results")
@@ -105,8 +103,8 @@ def lay_out(analyses: Sequence[Analysis], grid: ResultGrid[Reading], notes: str)
 
 
 def unlink(notes: str) -> str:
-    """Replace each link that leaves the results folder with its path in a clone."""
-    return re.sub(r"(?<!!)\[([^]]+)\]\(\.\./([^)]+)\)", r"\1 (`\2`)", notes)
+    """Replace each link to a file with the path of that file, without a leading ``../``."""
+    return re.sub(r"(?<!!)\[([^]]+)\]\((?:\.\./)?(?![\w+.-]+:|#)([^)]+)\)", r"\1 (`\2`)", notes)
 
 
 def _lay_out_other(analysis: Analysis, level: int) -> Iterator[Block]:
@@ -146,8 +144,8 @@ def _lay_out_answer(title: str, headlines: Sequence[str], *, is_in_title: bool) 
 
 def _lay_out_overview(analysis: Analysis, further_kinds: Sequence[str], *, is_first: bool) -> Iterator[Block]:
     """The lines about ``further_kinds`` follow the first table, and precede all that is collapsed."""
-    cells, further_cells = _split_effect_cells(analysis)
-    effects = _build_effects(analysis, cells, is_linked=is_first)
+    cells, further_cells = split_cells(analysis)
+    effects = build_effects(analysis, cells, is_linked=is_first)
     claims = [*_build_claim_tables(analysis), *_list(remarks.list_misses(analysis), "soft")]
     failures = _list([*remarks.list_failures(analysis), *remarks.list_software_differences(analysis)])
     is_collapsed = effects and len(analysis.judgements()) > MAX_OPEN_CLAIMS
@@ -164,30 +162,12 @@ def _lay_out_overview(analysis: Analysis, further_kinds: Sequence[str], *, is_fi
     yield from _say(explain_gates(analysis.group.cells), "soft")
     yield from _say([article_remarks.describe_agreement(analysis)], "comparison")
     yield from _say([article_remarks.describe_method(analysis, cells + further_cells)], "soft comparison")
-    if further := _build_effects(analysis, further_cells, is_linked=is_first):
+    if further := build_effects(analysis, further_cells, is_linked=is_first):
         yield Collapsed(f"The same table for {name_cells(further_cells, analysis.group.cells)}", further)
     if is_collapsed:
         yield Collapsed(analysis.count(), [HOW_TO_READ, *claims])
     elif analysis.claims:
         yield Collapsed("How to read the verdicts", [HOW_TO_READ])
-
-
-def _split_effect_cells(analysis: Analysis) -> tuple[list[Cell], list[Cell]]:
-    """Return the cells of the first table, and those with feature gate overrides if it has no room for them."""
-    further = []
-    if len(analysis.group.cells) > MAX_EFFECT_COLUMNS and analysis.plain_cells:
-        # Switching the fix off proves the cause.
-        further = [cell for cell in analysis.gated_cells if [gate.name for gate in cell.gates] != [FIX_GATE]]
-    return [cell for cell in analysis.ordered_cells if cell not in further] + analysis.reference_cells, further
-
-
-def _build_effects(analysis: Analysis, cells: Sequence[Cell], *, is_linked: bool) -> list[Block]:
-    findings = list_findings(analysis, cells)
-    title = analysis.effects_title
-    versions = [analysis.name_column(cell) for cell in cells]
-    marks = {row.stage: row.mark for row in analysis.effects(cells)}
-    effects = Effects(title=title, versions=versions, findings=findings, marks=marks, is_linked=is_linked)
-    return [effects] if findings else []
 
 
 def _build_claim_tables(analysis: Analysis) -> Iterator[Block]:
@@ -205,6 +185,7 @@ def _build_claim_tables(analysis: Analysis) -> Iterator[Block]:
 
 
 def _lay_out_evidence(analysis: Analysis, level: int, *, is_first: bool) -> Iterator[Block]:
+    yield from lay_out_method(analysis, level)
     # The evidence begins with the pods of the first stage. Each later stage has those that it adds.
     pods = build_pod_grids(analysis)
     first_pods = []
@@ -231,7 +212,7 @@ def _lay_out_evidence(analysis: Analysis, level: int, *, is_first: bool) -> Iter
         for caption, line in quote_rankings(comparison):
             yield from (Paragraph(caption, "soft caption"), Code("text", line))
         if name in list_charted_stages(analysis):
-            yield Chart(analysis, name, is_stored=is_first)
+            yield Chart(analysis, name, is_stored=is_first and analysis.stages[name].has_chart_file)
         yield from _list([protect(note) for note in remarks.list_notes(analysis, comparison)], "soft")
         yield from _collapse("Details", _lay_out_grids(grids["details"] + ([pods[name]] if name in pods else [])))
         yield LinkedValues(analysis, name)

@@ -6,16 +6,15 @@ import html
 from collections.abc import Iterable, Sequence
 
 from lab.core.markdown import bullets, escape, escape_controls, paragraph, protect, table
-from lab.report.analysis import PLACEHOLDER, SIGNS, Analysis
+from lab.report.analysis import SIGNS, Analysis
 from lab.report.article.findings import FindingOutcome
 from lab.report.summary import blocks
+from lab.report.summary.effects import ARTICLE_ROW, list_rows
 from lab.report.summary.layout import lay_out
 from lab.report.tables.grids import Grid, split
 from lab.results.grid import ResultGrid
 from lab.results.reading import Reading
 from lab.stages.common.values.tables import Entry
-
-ARTICLE_ROW = "↳ *in the article*"
 
 
 def render(analyses: Sequence[Analysis], result_grid: ResultGrid[Reading], notes: str = "") -> str:
@@ -65,18 +64,13 @@ def _highlight(entry: Entry) -> str:
 
 
 def _render_effects(effects: blocks.Effects) -> str:
-    rows: list[tuple[str, list[str]]] = []
-    for finding in effects.findings:
-        label = finding.label + effects.marks[finding.stage]
-        if any(label == name for name, _ in rows):
-            label += f" (row {len(rows) + 1})"
-        rows.append((label, [protect(SIGNS[outcome.good] + outcome.text) for outcome in finding.outcomes]))
-        if finding.topic:
-            rows.append((ARTICLE_ROW, [_format_published(outcome) for outcome in finding.outcomes]))
+    rows = []
+    for label, outcomes in list_rows(effects):
+        rows.append((label, [_format_outcome(outcome, is_quoted=label == ARTICLE_ROW) for outcome in outcomes]))
     parts = split(Grid.from_rows(effects.title, effects.versions, rows))
     return "\n\n".join(table(*part.to_text()) for part in parts)
 
 
-def _format_published(outcome: FindingOutcome) -> str:
-    text = protect(outcome.published or PLACEHOLDER)
-    return f"**{text} (differs)**" if outcome.agrees is False else text
+def _format_outcome(outcome: FindingOutcome, *, is_quoted: bool) -> str:
+    text = protect(SIGNS[outcome.good] + outcome.text)
+    return f"**{text}**" if is_quoted and outcome.agrees is False else text

@@ -1,4 +1,4 @@
-"""The requests and limits of the measured pods, from the pod lists in the raw output."""
+"""The requests and limits of the measured pods, from the pod lists in the raw output, and their loads."""
 
 from __future__ import annotations
 
@@ -11,13 +11,19 @@ from lab.observe.pods import ListedPod, parse_pod_list
 from lab.report.analysis import Analysis
 from lab.report.tables.grids import Grid
 from lab.report.tables.pivot import merge_tables
+from lab.results.recipe import PodRecipe, Recipe, read_recipe
 from lab.rules.expected import REGULAR_CONTAINER
+from lab.stages.common.values.settings import format_settings
 from lab.stages.common.values.tables import Entry, Labels, Table, label_pods
 
 POD_LIST = re.compile(r"(\d+-)?pods(-.+)?\.json")
 OWN_PODS = ("probe",)
 """The pods that a stage starts only to check the node."""
 NONE = "none"
+NOT_RECORDED = "not recorded"
+SCHEDULED = "through the scheduler"
+DEFAULT_LOADS = {"cpu": "the stage's busy processes"}
+"""What the first container of a pod without a load runs, in the stages in which it does not just sleep."""
 
 
 def build_pod_grids(analysis: Analysis) -> dict[str, Grid]:
@@ -26,13 +32,16 @@ def build_pod_grids(analysis: Analysis) -> dict[str, Grid]:
     shown = {name for name in OWN_PODS if name not in analysis.labels}
     for stage in analysis.measured_stages:
         by_cell = {}
-        for attempt in analysis.group.tables[stage].attempts:
+        table = analysis.group.tables[stage]
+        for attempt in table.attempts:
             listed = _read_pods(attempt.raw())
             pods = {name: pod for name, pod in listed.items() if name not in shown}
             if pods:
                 by_cell[attempt.cell] = pods
         if by_cell:
-            grids[stage] = _build_grid(by_cell, analysis)
+            grids[stage] = _build_grid(
+                by_cell, read_recipe(table.attempts[0], table, analysis.experiment), stage, analysis
+            )
         for pods in by_cell.values():
             shown.update(pods)
     return grids
@@ -60,14 +69,16 @@ def _get_file_order(name: str) -> tuple[list[int], str]:
     return numbers, name
 
 
-def _build_grid(by_cell: Mapping[Cell, Mapping[str, ListedPod]], analysis: Analysis) -> Grid:
+def _build_grid(
+    by_cell: Mapping[Cell, Mapping[str, ListedPod]], recipe: Recipe | None, stage: str, analysis: Analysis
+) -> Grid:
     index: tuple[str, ...] = ("Pod",)
     for pods in by_cell.values():
         if any(len(pod.containers) > 1 for pod in pods.values()):
             index = ("Pod", "Container")
     tables = {}
     for cell, pods in by_cell.items():
-        entries = _list_entries(pods, analysis.labels, index)
+        entries = _list_entries(pods, analysis.labels, index, recipe, DEFAULT_LOADS.get(stage, NONE))
         tables[cell] = Table(
             index,
             entries,
@@ -77,10 +88,13 @@ def _build_grid(by_cell: Mapping[Cell, Mapping[str, ListedPod]], analysis: Analy
     return merge_tables(tables, analysis.group.cells)
 
 
-def _list_entries(pods: Mapping[str, ListedPod], labels: Labels, index: Sequence[str]) -> list[Entry]:
+def _list_entries(
+    pods: Mapping[str, ListedPod], labels: Labels, index: Sequence[str], recipe: Recipe | None, default_load: str
+) -> list[Entry]:
     entries = []
     for name, label in label_pods(pods, labels):
         pod = pods[name]
+        written = recipe.pods.get(name, PodRecipe()) if recipe else None
         for position, container in enumerate(pod.containers):
             title = container.name
             if container.kind != REGULAR_CONTAINER:
@@ -94,7 +108,31 @@ def _list_entries(pods: Mapping[str, ListedPod], labels: Labels, index: Sequence
                 Entry(row, _format_quantities(resources.get("requests")), "Container requests"),
                 Entry(row, _format_quantities(resources.get("limits")), "Container limits"),
             ]
+            load = _format_load(written, container.name, default_load if position == 0 else NONE)
+            placement = _describe_placement(written) if position == 0 else ""
+            priority = str(pod.spec.get("priorityClassName", NONE)) if position == 0 else ""
+            entries += [
+                Entry(row, priority, "PriorityClass", is_default=priority in (NONE, "")),
+                Entry(row, load, "Load", is_default=load == NONE),
+                Entry(row, placement, "Reaches the node", is_default=placement in (SCHEDULED, "")),
+            ]
     return entries
+
+
+def _format_load(written: PodRecipe | None, container: str, default: str) -> str:
+    if written is None:
+        return NOT_RECORDED
+    return ", ".join(format_settings(written.loads.get(container, {}))) or default
+
+
+def _describe_placement(written: PodRecipe | None) -> str:
+    if written is None:
+        return NOT_RECORDED
+    if written.static:
+        return "as a static pod, without the scheduler"
+    if written.bound:
+        return "bound, without the scheduler"
+    return SCHEDULED if written.scheduled else "never: it is not scheduled"
 
 
 def _format_block(block: Mapping[str, Any] | None) -> str:

@@ -143,6 +143,8 @@ class Stage(StagePods, Generic[ObservationT]):
     """
     chart: Callable[[Axes, Columns, Labels], None] | None = None
     """Draws the stage's chart. Without it, the chart shows the first table."""
+    has_chart_file: bool = True
+    """Whether ``summary.md`` shows the chart, from a file beside it. The page and ``--plots`` always have it."""
     format_upgrades: Callable[[ObservationT, Labels], str] = lambda observation, labels: ""
     """Returns a Markdown table of the pods before and after each upgrade of the node, if there was one."""
     explain_missing: Callable[[ObservationT], str] = lambda observation: ""
@@ -181,6 +183,11 @@ class Stage(StagePods, Generic[ObservationT]):
 
     For example, a pod that is never scheduled will never have cgroup values.
     """
+
+    @property
+    def repeats(self) -> bool:
+        """Whether ``--reps`` changes what the stage does."""
+        return self.params(Options(reps=1)) != self.params(Options(reps=2))
 
     def view(self, observation: ObservationT) -> dict[str, Any]:
         """Return the measured values as a claim in CLAIM.md reads them, such as ``{"pods": {"web": {...}}}``."""

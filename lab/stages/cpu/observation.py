@@ -104,7 +104,7 @@ def _parse_round(raw: Raw, prefix: str, neighbour: str) -> Shares:
     # Legacy plans do not name the baseline: it was the first pod in alphabetical order.
     compare = plan.get("compare") or sorted({name for _, name in turns})
     windows: list[Window] = []
-    specs = {}
+    specs: dict[str, Mapping[str, Any]] = {}
     for repetition, name in turns:
         tries = _find_tries(raw, prefix, repetition, name)
         if not tries:

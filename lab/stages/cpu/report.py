@@ -207,8 +207,8 @@ def _describe_misses(shares: Shares, labels: Labels) -> Iterator[str]:
     for name, cores in group_cores(shares).items():
         prediction = predict(shares, name)
         if prediction and not prediction.is_near(received := statistics.median(cores)):
-            pod = labels.get(name, name)
-            yield f'the pod "{pod}" received {received:.3f} cores, which is not near the predicted {prediction.cores:.3f}'
+            subject = f'the pod "{labels.get(name, name)}"'
+            yield f"{subject} received {received:.3f} cores, which is not near the predicted {prediction.cores:.3f}"
 
 
 def _describe_idle(shares: Shares) -> str:

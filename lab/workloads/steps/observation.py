@@ -171,6 +171,8 @@ class StepResult:
 
     name: str
     number: int
+    table: JSON
+    """The step as cases.toml had it."""
     action: str
     upgrade: Mapping[str, str]
     answer: str | None
@@ -282,6 +284,7 @@ def _parse_step(
     return StepResult(
         name=step["name"],
         number=number,
+        table=step,
         action=next(action for action in ACTIONS if action in step),
         upgrade=step.get("upgrade", {}),
         answer=response,

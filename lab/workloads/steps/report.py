@@ -6,6 +6,7 @@ from collections.abc import Iterator, Sequence, Set
 from dataclasses import replace
 from functools import partial
 
+from lab.core.markdown import protect
 from lab.observe.engine import Engine
 from lab.observe.pods import has_readiness_probes
 from lab.preparation.real_images import UNREPRESENTATIVE
@@ -15,7 +16,9 @@ from lab.stages.kernel import format_file
 from lab.stages.qos_class import choose_tone
 from lab.workloads.pod_history.jvm_kills import explain_jvm_kills
 from lab.workloads.pod_history.timeline import Event, Kind
+from lab.workloads.steps.descriptions import describe_action, describe_conditions
 from lab.workloads.steps.observation import PodSnapshot, Snapshot, StepResult, StepResults
+from lab.workloads.steps.outcomes import describe_outcome
 from lab.workloads.steps.value_rows import list_value_entries
 
 GAP = "the watch of the API server had a gap, so a state that did not last may be missing"
@@ -38,17 +41,20 @@ _LISTS = {
     Kind.REJECTED: ("rejected",),
 }
 """The lists of a step that have the pod of an event."""
+_IN_OUTCOME = ("answer", "message", "exit_code", "output", "error_output", "phase", "evicted", "killed")
 
 
 def tables(results: StepResults, labels: Labels, claimed: Set[str] = frozenset()) -> list[Table]:
-    """Return the result and the events of every step, and the pods and values that it changed or that claims read."""
+    """Return what every step did, its events, and the pods and values that it changed or that claims read."""
     step_results = []
     states: list[Entry] = []
     previous: dict[str, list[tuple[str, str]]] = {}
     snapshots = [step.snapshot for step in results.steps.values() if step.snapshot]
     names_containers = any(_has_several_containers(snapshot) for snapshot in snapshots)
+    before = None
     for name, step in results.steps.items():
-        step_results.append(_describe_result(step))
+        step_results.append(_describe_result(step, before, labels))
+        before = step.snapshot
         pods = step.snapshot.pods if step.snapshot else {}
         for pod, label in label_pods(pods, labels):
             state = list(_iter_state((name, label), pods[pod], names_containers=names_containers))
@@ -59,7 +65,7 @@ def tables(results: StepResults, labels: Labels, claimed: Set[str] = frozenset()
             previous[label] = texts
             states += state
     return [
-        Table(("Step",), step_results),
+        Table(("Step", "Action", "Waited for"), step_results),
         Table(("Step", "Pod", "Event"), list(_iter_events(results, labels)), caption=CLOCK),
         Table(("Step", "New or changed pod"), states, has_versions_in_rows=True),
         Table(("Step", "Pod", "New or changed value"), list_value_entries(results, labels, claimed)),
@@ -74,24 +80,29 @@ def _get_events(step: StepResult) -> Sequence[Event]:
     return step.snapshot.events if step.snapshot else ()
 
 
-def _describe_result(step: StepResult) -> Entry:
-    result = "did not finish" if step.problem else format_known(step.answer)
-    tones: dict[str, Tone] = {"accepted": "", "refused": "bad-if-changed"}
-    tone = tones.get(result, "bad")
-    is_routine = result == "accepted" and step.action not in ("apply", "resize", "patch", "exec")
-    if step.command and not step.problem:
-        result = f"exit code {step.command.exit_code}"
-    shows = Shown("", ("answer", "message", "exit_code", "output", "error_output"), step.name)
-    return Entry((step.name,), result, "Outcome", tone, is_default=is_routine, shows=shows)
+def _describe_result(step: StepResult, before: Snapshot | None, labels: Labels) -> Entry:
+    tones: dict[str | None, Tone] = {"accepted": "", "refused": "bad-if-changed"}
+    tone = "bad" if step.problem else tones.get(step.answer, "bad")
+    row = (step.name, protect(describe_action(step.table)), protect(describe_conditions(step.table)))
+    shows = Shown("", _IN_OUTCOME, step.name)
+    return Entry(row, describe_outcome(step, before, labels), "What happened", tone, shows=shows)
+
+
+def find_origin(results: StepResults) -> float:
+    """Return the time of the first event, from which reports count seconds. Without one, it is the first snapshot's."""
+    events = [event for step in results.steps.values() for event in _get_events(step)]
+    times = [time_s for event in events for time_s in (event.first_time_s, event.time_s) if time_s]
+    return min(times or [step.snapshot.time_s for step in results.steps.values() if step.snapshot], default=0.0)
+
+
+def list_notable_events(snapshot: Snapshot) -> list[Event]:
+    """Return the events of a step that reports show."""
+    return [event for event in snapshot.events if not _is_routine(event, snapshot)]
 
 
 def _iter_events(results: StepResults, labels: Labels) -> Iterator[Entry]:
     """Yield the time of every event. Equal events of one step, such as the kills of several processes, share a row."""
-    known_times = []
-    for step in results.steps.values():
-        for event in _get_events(step):
-            known_times += [time_s for time_s in (event.first_time_s, event.time_s) if time_s]
-    origin = min(known_times, default=0.0)
+    origin = find_origin(results)
 
     # These fix the order of the steps, whichever version has an event first.
     for name in results.steps:
@@ -99,10 +110,9 @@ def _iter_events(results: StepResults, labels: Labels) -> Iterator[Entry]:
 
     rows: dict[tuple[str, str, str], list[Event]] = {}
     for step in results.steps.values():
-        for event in _get_events(step):
-            if step.snapshot and not _is_routine(event, step.snapshot):
-                row = (step.name, labels.get(event.pod, event.pod), _describe_event(event))
-                rows.setdefault(row, []).append(event)
+        for event in list_notable_events(step.snapshot) if step.snapshot else ():
+            row = (step.name, labels.get(event.pod, event.pod), _describe_event(event))
+            rows.setdefault(row, []).append(event)
     for row, events in rows.items():
         shows = Shown(events[0].pod, _LISTS.get(events[0].kind, ()), row[0])
         yield Entry(row, _format_times(events, origin), is_time=True, shows=shows)

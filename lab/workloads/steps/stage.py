@@ -28,6 +28,7 @@ from lab.stages.kernel import list_extra_files
 from lab.workloads.steps import hog, pod_use
 from lab.workloads.steps.actions import execute, record_static_pods
 from lab.workloads.steps.answers import ActionResult
+from lab.workloads.steps.chart import draw
 from lab.workloads.steps.components import list_restarts
 from lab.workloads.steps.observation import StepResults, parse
 from lab.workloads.steps.pod_watch import PodWatch, watch_pods
@@ -199,6 +200,8 @@ STAGE = Stage(
     tables=tables,
     tables_for_claims=tables,
     notes=notes,
+    chart=draw,
+    has_chart_file=False,
     explain_missing=StepResults.explain_unseen_pressure,
     is_final=lambda results: bool(results.explain_unseen_pressure()),
     format_upgrades=format_upgrade_table,

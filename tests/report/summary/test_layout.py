@@ -10,13 +10,12 @@ from markdown_it import MarkdownIt
 from lab.claims import history
 from lab.core.model import Environment, Verdict
 from lab.experiment.loading import read_experiment
-from lab.report import pictures
 from lab.report.analysis import build_analyses
 from lab.report.ending.effects import build_effects_tables
 from lab.report.ending.news import News
 from lab.report.explanations import explain_stage
 from lab.report.page import html as page
-from lab.report.summary import markdown
+from lab.report.summary import markdown, pictures
 from lab.report.tables.pivot import build_grids
 from lab.results.grid import build_grid
 from lab.results.reading import read_all

@@ -7,6 +7,7 @@ import io
 import re
 import textwrap
 from collections.abc import Sequence
+from dataclasses import replace
 from typing import Any
 
 import matplotlib as mpl
@@ -19,7 +20,9 @@ from matplotlib.patches import Rectangle
 from lab.core.markdown import strip_markup
 from lab.core.texts import printable
 from lab.report.analysis import OUTDATED_NOTE, Analysis
-from lab.report.tables.grids import Column, Grid
+from lab.report.summary.blocks import Effects
+from lab.report.summary.effects import build_effects, list_rows, split_cells
+from lab.report.tables.grids import Grid
 from lab.report.tables.pivot import build_grids
 from lab.report.versions import explain_gates, name_exactly
 from lab.results.tables import StageTable
@@ -60,15 +63,17 @@ NARROW = 360
 """Chart widths in pixels for desktops and for phones, where a scaled-down chart would be illegible."""
 REFERENCE_NOTE = "Reference results that come with the lab"
 NOTE_INCHES = 0.25
+LINE_INCHES = 0.22
+ROW_INCHES = 0.34
 
 
-def draw(analysis: Analysis, comparison: StageTable | None, width: int = WIDE, title: str = "") -> Figure:
-    """Draw the chart or the first table of a stage, or the effects table if ``comparison`` is None."""
+def draw(analysis: Analysis, subject: StageTable | Effects, width: int = WIDE, title: str = "") -> Figure:
+    """Draw a table of effects, or the chart of a stage. A stage without a chart gets its first table."""
     figure = Figure(layout="constrained")
     FigureCanvasAgg(figure)
     axes = figure.add_subplot()
     notes = [REFERENCE_NOTE] if analysis.group.is_reference else []
-    is_outdated = comparison is not None and comparison.is_outdated
+    is_outdated = isinstance(subject, StageTable) and subject.is_outdated
     if is_outdated:
         notes.insert(0, OUTDATED_NOTE)
     if notes:
@@ -76,40 +81,54 @@ def draw(analysis: Analysis, comparison: StageTable | None, width: int = WIDE, t
         figure.supxlabel("\n".join(notes), fontsize="small", color=colour)
     if title:
         figure.suptitle(title, fontweight="bold")
-    if comparison is None:
-        size = _draw_grid(axes, _build_effects_grid(analysis))
-    elif chart := analysis.stages[comparison.stage].chart:
-        observed = [attempt for attempt in comparison.attempts if attempt.observation is not None]
-        observed.sort(key=lambda attempt: attempt.cell.changes)
-        characters = 24 if width == WIDE else 12
-        columns = [(textwrap.fill(name_exactly(attempt.cell), characters), attempt.observation) for attempt in observed]
-        labels = {name: printable(text) for name, text in analysis.labels.items()}
-        chart(axes, columns, labels)
-        axes.set_xlabel(textwrap.fill(axes.get_xlabel(), width // 8))
-        size = (width / 72, 0.9 + 0.45 * len(columns))
+    if isinstance(subject, Effects):
+        size = _draw_table(axes, _to_grid(subject), analysis)
+    elif analysis.stages[subject.stage].chart:
+        size = _draw_chart(axes, subject, analysis, width)
     else:
-        grids = build_grids(analysis, comparison.stage)["main"]
-        grid = grids[0] if grids else Grid(index=(), keys=[], columns=[])
-        captions = grid.list_captions() + explain_gates(analysis.group.cells)
-        axes.set_xlabel("\n".join(captions))
-        size = _draw_grid(axes, grid)
+        grids = build_grids(analysis, subject.stage)["main"]
+        size = _draw_table(axes, grids[0] if grids else Grid(index=(), keys=[], columns=[]), analysis)
     figure.set_size_inches(size[0], size[1] + NOTE_INCHES * len(notes))
     return figure
 
 
-def _build_effects_grid(analysis: Analysis) -> Grid:
-    cells = analysis.plain_cells or analysis.group.cells
-    rows = analysis.effects(cells)
+def _draw_chart(axes: Axes, table: StageTable, analysis: Analysis, width: int) -> tuple[float, float]:
+    """Draw the chart of a stage, and return its size in inches."""
+    chart = analysis.stages[table.stage].chart
+    assert chart is not None
+    observed = [attempt for attempt in table.attempts if attempt.observation is not None]
+    observed.sort(key=lambda attempt: attempt.cell.changes)
+    characters = 24 if width == WIDE else 12
+    columns = [(textwrap.fill(name_exactly(attempt.cell), characters), attempt.observation) for attempt in observed]
+    chart(axes, columns, {name: printable(text) for name, text in analysis.labels.items()})
+    names = [textwrap.fill(label.get_text(), characters) for label in axes.get_yticklabels()]
+    axes.set_yticklabels(names)
+    axes.set_xlabel(textwrap.fill(axes.get_xlabel(), width // 9))
+    legend = axes.get_legend()
+    lines_around = _count_lines([axes.get_xlabel()]) + (len(legend.get_texts()) / 2 if legend else 0)
+    row_inches = max(ROW_INCHES, LINE_INCHES * _count_lines(names))
+    return width / 72, 0.6 + LINE_INCHES * lines_around + row_inches * len(names)
+
+
+def _to_grid(effects: Effects) -> Grid:
     tones: dict[bool | None, Tone] = {True: "good", False: "bad", None: ""}
-    keys: list[tuple[str, ...]] = [(row.label + row.mark,) for row in rows]
+    rows = list_rows(effects)
+    grid = Grid.from_rows(effects.title, effects.versions, [(label, [""] * len(row)) for label, row in rows])
     columns = []
-    for index, cell in enumerate(cells):
-        entries: dict[tuple[str, ...], Entry] = {}
-        for key, row in zip(keys, rows, strict=True):
-            text, good = row.texts[index]
-            entries[key] = Entry(key, text, tone=tones[good])
-        columns.append(Column("", cell.version, entries))
-    return Grid(index=(analysis.effects_title,), keys=keys, columns=columns)
+    for position, column in enumerate(grid.columns):
+        outcomes = zip(grid.keys, (row[position] for _, row in rows), strict=True)
+        entries = {key: Entry(key, outcome.text, tone=tones[outcome.good]) for key, outcome in outcomes}
+        columns.append(replace(column, entries=entries))
+    return replace(grid, columns=columns)
+
+
+def _draw_table(axes: Axes, grid: Grid, analysis: Analysis) -> tuple[float, float]:
+    """Draw a table with the captions that it has in the summary, and return its size in inches."""
+    width, height = _draw_grid(axes, grid)
+    captions = [strip_markup(caption) for caption in (*grid.list_captions(), *explain_gates(analysis.group.cells))]
+    text = "\n".join(textwrap.fill(printable(caption), int(width * 6)) for caption in captions)
+    axes.set_xlabel(text)
+    return width, height + (LINE_INCHES * _count_lines([text]) if text else 0)
 
 
 def _draw_grid(axes: Axes, grid: Grid) -> tuple[float, float]:
@@ -184,25 +203,30 @@ def _make_inline(document: str) -> str:
 
 
 def render_files(analysis: Analysis) -> dict[str, bytes]:
-    """Render every chart as PNG and SVG, by file name."""
-    images = {}
-    overview = ["effects"] if analysis.effects(analysis.group.cells) else []
-    for name in [*overview, *analysis.group.tables]:
-        for extension in ("png", "svg"):
-            images[f"{name}.{extension}"] = render_file(analysis, name, extension)
-    return images
+    """Render each table of effects and each stage as PNG and SVG, by file name."""
+    subjects: dict[str, StageTable | Effects] = {}
+    for name, cells in zip(("effects", "effects-of-gates"), split_cells(analysis), strict=True):
+        for effects in build_effects(analysis, cells):
+            subjects[name] = effects
+    subjects |= analysis.group.tables
+    return {
+        f"{name}.{extension}": render_file(analysis, subject, extension)
+        for name, subject in subjects.items()
+        for extension in ("png", "svg")
+    }
 
 
-def render_file(analysis: Analysis, name: str, extension: str) -> bytes:
-    """Render the picture of a stage, or that of the ``effects``."""
-    comparison = analysis.group.tables.get(name)
-    subject = strip_markup(analysis.effects_title)
-    title = analysis.stages[name].title if comparison else f"{subject} on each version"
+def render_file(analysis: Analysis, subject: StageTable | Effects, extension: str) -> bytes:
+    """Render the picture of a stage, or that of a table of effects."""
+    if isinstance(subject, Effects):
+        name, title = "effects", f"{strip_markup(subject.title)} on each version"
+    else:
+        name, title = subject.stage, analysis.stages[subject.stage].title
     overrides = {"font.size": 13, "svg.hashsalt": name, "svg.fonttype": "path"}
     metadata = {"Date": None} if extension == "svg" else {"Software": None}
     buffer = io.BytesIO()
     with mpl.rc_context(SETTINGS | overrides):  # type: ignore[arg-type]
-        figure = draw(analysis, comparison, title=title)
+        figure = draw(analysis, subject, title=title)
         figure.savefig(buffer, format=extension, dpi=150, facecolor="white", metadata=metadata)
     style = _build_dark_style().encode()
     return buffer.getvalue().replace(b"</metadata>", b"</metadata>" + style, 1)

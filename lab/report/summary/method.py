@@ -1,0 +1,107 @@
+"""The sections of a summary with which a reader can repeat the experiment: its prediction, and its method."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterator
+from pathlib import Path, PurePosixPath
+from urllib.parse import quote
+
+from lab.claims.introduction import quote_introduction
+from lab.core.formatting import group_pairs, join_with_and
+from lab.core.markdown import escape_literal
+from lab.report import article_claims as article
+from lab.report.analysis import Analysis
+from lab.report.summary.blocks import Block, Code, Heading, Notes, Paragraph
+from lab.report.versions import name_exactly
+from lab.results import archive, reference
+from lab.results.identity import eviction_threshold, node_setup
+from lab.results.recipe import read_recipe
+from lab.results.store import Attempt
+from lab.results.tables import StageTable
+from lab.stages.common.values.settings import format_settings
+
+KUBELET_PREFIX = "kubelet/"
+"""What the names of the user's kubelet settings start with in a stamp."""
+NOT_RECORDED = "# The other settings of the node were not recorded."
+
+
+def lay_out_prediction(analysis: Analysis) -> Iterator[Block]:
+    """Yield the prose before the first claim of CLAIM.md. That of the article would only repeat the answer."""
+    if article.get_subject(analysis.claims):
+        return
+    if text := quote_introduction(analysis.claims_text, _locate_experiment(analysis)):
+        yield from (Heading(2, "Prediction"), Notes(text, "scroll"))
+
+
+def lay_out_method(analysis: Analysis, level: int) -> Iterator[Block]:
+    """Yield how often each stage was measured, and with which settings. The tables of pods and steps have the rest."""
+    tables = [analysis.group.tables[stage] for stage in analysis.measured_stages]
+    yield Heading(level, "Method")
+    yield Paragraph(" ".join([*_count_measurements(analysis), *_describe_threshold(tables)]))
+    by_settings = group_pairs((_format_toml(table, analysis), table.stage) for table in tables)
+    for settings, stages in by_settings.items():
+        if settings:
+            scope = f" of {_name_stages(stages)}" if len(by_settings) > 1 else ""
+            yield from (Paragraph(f"The settings{scope} in `cases.toml`:"), Code("toml", settings))
+    if links := [*_link_manifests(analysis), *_link_commands(tables)]:
+        yield Notes(" ".join(links), "soft")
+
+
+def _name_stages(stages: list[str]) -> str:
+    return f"the {'stage' if len(stages) == 1 else 'stages'} {join_with_and([f'`{stage}`' for stage in stages])}"
+
+
+def _count_measurements(analysis: Analysis) -> Iterator[str]:
+    by_repeats = group_pairs((analysis.stages[name].repeats, name) for name in analysis.measured_stages)
+    if once := by_repeats.get(False):
+        yield f"The lab ran {_name_stages(once)} once on each version."
+    if repeated := by_repeats.get(True):
+        yield f"For {_name_stages(repeated)}, the sections below give the number of repetitions."
+
+
+def _describe_threshold(tables: list[StageTable]) -> Iterator[str]:
+    """Say which threshold the lab chose. The settings have that of the user."""
+    chosen = [table for table in tables if eviction_threshold.INPUT not in table.attempts[0].stamp.inputs]
+    if thresholds := list(dict.fromkeys(table.setup[node_setup.THRESHOLD] for table in chosen)):
+        yield f"The lab set the kubelet's hard eviction threshold for `memory.available` to {' or '.join(thresholds)}."
+
+
+def _format_toml(table: StageTable, analysis: Analysis) -> str:
+    attempt = table.attempts[0]
+    inputs = attempt.stamp.inputs
+    kubelet = {name.removeprefix(KUBELET_PREFIX): inputs[name] for name in inputs if name.startswith(KUBELET_PREFIX)}
+    recipe = read_recipe(attempt, table, analysis.experiment)
+    sections = {"kubelet": format_settings(kubelet), "node": format_settings(recipe.node) if recipe else [NOT_RECORDED]}
+    return "\n\n".join("\n".join([f"[{name}]", *lines]) for name, lines in sections.items() if lines)
+
+
+def _locate_experiment(analysis: Analysis) -> str:
+    """Return the experiment's folder as a link from the summary, which is usually ``..``."""
+    attempt = analysis.group.attempts[0]
+    results = attempt.path.parents[len(PurePosixPath(attempt.location).parts) - 1]
+    return quote(Path(os.path.relpath(analysis.experiment.folder.resolve(), results.resolve())).as_posix())
+
+
+def _link_manifests(analysis: Analysis) -> Iterator[str]:
+    if not article.get_subject(analysis.claims):
+        folder = _locate_experiment(analysis)
+        yield f"See also today's [manifests]({folder}/manifests) and [claims]({folder}/CLAIM.md)."
+
+
+def _link_commands(tables: list[StageTable]) -> Iterator[str]:
+    """The versions of a table have the same steps, so one attempt is enough."""
+    for attempt in (table.attempts[0] for table in tables):
+        results = attempt.observation
+        if isinstance(results, StepResults) and any(
+            step.action in ("exec", "patch") for step in results.steps.values()
+        ):
+            version = escape_literal(name_exactly(attempt.cell))
+            yield f"The commands of `exec` and the bodies of `patch` are in {_link_plan(attempt)} of {version}."
+
+
+def _link_plan(attempt: Attempt) -> str:
+    if attempt.packed is None:
+        return f"the [steps]({quote(attempt.location)}/raw/plan.json)"
+    folder = f"{reference.FOLDER}/" if reference.is_in_folder(attempt.path) else ""
+    return f"the file `raw/plan.json`, in the [packed attempt]({folder}{archive.NAME})"
