@@ -172,8 +172,8 @@ class _Judge:
         self._judged[cell] = reading
         name = f"{cell.label} {REFERENCE}" if reading.is_reference else cell.label
         console.say(f"{name}: {judgement.verdict.value}")
-        if judgement.warning:
-            console.warn(judgement.warning)
+        for doubt in filter(None, [judgement.stand_in, judgement.warning]):
+            console.warn(doubt)
         return judgement.verdict
 
     def _require_comparable(self, reading: Reading) -> None:

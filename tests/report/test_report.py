@@ -22,7 +22,7 @@ from lab.claims.judge import judge
 from lab.claims.language import parse_claims
 from lab.cli.closing import format_totals
 from lab.core.model import Cell, Environment, Gate, ResultsError, Stamp, UsageError, Verdict
-from lab.report import export, pictures
+from lab.report import export
 from lab.report.analysis import Analysis, build_analyses
 from lab.report.changes.quantities import classify_change
 from lab.report.changes.sides import load_published
@@ -39,6 +39,7 @@ from lab.report.versions import format_versions
 from lab.results.grid import build_grid
 from lab.results.identity.compare import identify_plan
 from lab.results.identity.revisions import CURRENT, REVISION
+from lab.report.summary import pictures
 from lab.results.reading import Reading
 from lab.results.standing import Standing
 from lab.results.store import Attempt
@@ -74,7 +75,7 @@ def attempt(version: str, stage: str, *, claims_text: str | None = None, **chang
         exclusion_reasons=(),
         extra={},
         claim_digests=frozenset(),
-        **{field.name: getattr(judged, field.name) for field in dataclasses.fields(judged)},
+        **{field.name: getattr(judged, field.name) for field in dataclasses.fields(judged) if field.name != "stand_ins"},
     )
     return dataclasses.replace(reading, **changes)
 

@@ -81,7 +81,7 @@ class StandIns:
         step = self._tables.get(moment, {})
         for source in trace(replace(read, step=moment), step, state):
             for addition in self._additions:
-                for pod in _list_decided(addition, source):
+                for pod in _list_decided(addition, source, state):
                     yield Doubt(decision=addition.decision, read=read, pod=pod)
             for name in self._list_subjects(source, step, state):
                 yield from self._find_in_pod(name, read, source, state)
@@ -116,13 +116,21 @@ class StandIns:
                         )
 
 
-def _list_decided(addition: Addition, source: Read) -> list[str]:
+def _list_decided(addition: Addition, source: Read, state: ClusterState | None) -> list[str]:
     """Return the pods through which an addition decides a value."""
     if source.declared_as.isdisjoint(addition.decision.values) or 0 < addition.evictions <= source.length:
         return []
     if addition.steps is not None and source.step not in (None, *addition.steps):
         return []
-    return [pod for pod in addition.pods if source.may_be_of(pod)]
+    pods = [pod for pod in addition.pods if source.may_be_of(pod)]
+    if addition.needs_node and state:
+        return [pod for pod in pods if _has_reached_node(state.pods.get(pod, PodState()))]
+    return pods
+
+
+def _has_reached_node(pod: PodState) -> bool:
+    """The status of an evicted pod can look like that of a rejected one."""
+    return pod.is_on_node or pod.was_displaced
 
 
 def _depends_on(read: Read, container: str, decision: Decision, pod: EditedPod) -> bool:

@@ -15,7 +15,7 @@ from lab.report.analysis import Analysis
 from lab.report.summary.blocks import Block, Code, Heading, Notes, Paragraph
 from lab.report.versions import name_exactly
 from lab.results import archive, reference
-from lab.results.identity import eviction_threshold, node_setup
+from lab.results.identity import eviction_threshold, node_setup, recorded
 from lab.results.recipe import read_recipe
 from lab.results.store import Attempt
 from lab.results.tables import StageTable
@@ -92,10 +92,7 @@ def _link_manifests(analysis: Analysis) -> Iterator[str]:
 def _link_commands(tables: list[StageTable]) -> Iterator[str]:
     """The versions of a table have the same steps, so one attempt is enough."""
     for attempt in (table.attempts[0] for table in tables):
-        results = attempt.observation
-        if isinstance(results, StepResults) and any(
-            step.action in ("exec", "patch") for step in results.steps.values()
-        ):
+        if any("exec" in step or "patch" in step for step in recorded.read_steps(attempt)):
             version = escape_literal(name_exactly(attempt.cell))
             yield f"The commands of `exec` and the bodies of `patch` are in {_link_plan(attempt)} of {version}."
 

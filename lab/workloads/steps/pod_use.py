@@ -130,7 +130,7 @@ def _list_hogs(steps: Sequence[JSON], pods: Collection[str]) -> list[Addition]:
             # The hog has taken nothing back when this step ends.
             names = [] if later and later[0].get("release") else names[1:]
         if names:
-            additions.append(Addition(decision=PRESSED_PODS, pods=running, steps=names))
+            additions.append(Addition(decision=PRESSED_PODS, pods=running, steps=names, needs_node=True))
     return additions
 
 
@@ -141,7 +141,7 @@ def _list_early_ends(steps: Sequence[JSON], pods: Collection[str]) -> list[Addit
         until = step.get("until", "settled")
         if get_mapping(step, "press").get("once") and not SECONDS.fullmatch(until):
             names.append(step["name"])
-    return [Addition(decision=EARLY_END, pods=pods, steps=names)] if names else []
+    return [Addition(decision=EARLY_END, pods=pods, steps=names, needs_node=True)] if names else []
 
 
 def _plan_hogs(experiment: Experiment) -> list[Addition]:
