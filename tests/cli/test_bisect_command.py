@@ -10,7 +10,7 @@ import pytest
 
 from lab import stages
 from lab.cli.main import main
-from lab.core.model import EXIT_LEFT_BEHIND, EXIT_NODE, EXIT_OK, EXIT_USAGE, CleanupError, NodeError
+from lab.core.model import EXIT_LEFT_BEHIND, EXIT_NODE, EXIT_OK, EXIT_USAGE, CleanupError, NodeError, Verdict
 from tests.cli.conftest import CLAIM, UNFIXED_TEXTS
 
 RELEASES = [f"v1.37.{patch}" for patch in range(8, 13)]
@@ -35,9 +35,12 @@ def test_releases_are_searched_in_version_order(bisect, node, capfd, flags):
     assert f"Up to {node.count_nodes()} nodes" in err
 
 
-def test_the_warning_of_a_verdict_is_shown(bisect, capfd, monkeypatch):
-    monkeypatch.setattr("lab.claims.judge.write_warning", lambda *arguments: "the lab replaces the program")
-    assert main(bisect) == EXIT_OK
+def test_a_verdict_that_rests_on_a_stand_in_stops_the_search(bisect, capfd, monkeypatch):
+    def withhold(judgement, *arguments):
+        return replace(judgement, verdict=Verdict.UNKNOWN, stand_in="the lab replaces the program")
+
+    monkeypatch.setattr("lab.claims.judge.withhold_verdict", withhold)
+    assert main(bisect) == EXIT_USAGE
     assert "warning: the lab replaces the program" in capfd.readouterr().err
 
 

@@ -3,9 +3,9 @@
 import json
 
 import pytest
-from lab.claims.step_reads import trace_read
 
 from lab.claims.language import parse_claims
+from lab.claims.stand_ins.sources import trace
 from lab.claims.walk import Walk
 from lab.core.model import Verdict
 from lab.workloads.steps.stage import STAGE
@@ -144,9 +144,9 @@ def test_a_mistyped_field_that_is_never_evaluated_is_refused_before_the_run(expr
         ("'running' in STATUS.containerStatuses[0].state", {"container.reason"}),
     ],
 )
-def test_a_field_gets_the_warnings_of_the_value_that_it_repeats(expression, values):
+def test_a_field_gets_the_doubts_of_the_value_that_it_repeats(expression, values):
     sources = []
     for read in Walk(parse_claim(expression), SHAPE).reads:
-        sources += trace_read(read, [], None)
+        sources += trace(read, {}, None)
 
     assert {source.value for source in sources if not source.name.startswith("status")} == values
