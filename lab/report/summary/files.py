@@ -6,7 +6,7 @@ import re
 from collections.abc import Callable, Sequence
 
 from lab.core.files import write_atomically
-from lab.core.texts import read_text
+from lab.core.texts import read_if_possible, read_text
 from lab.experiment.model import Experiment
 from lab.report.analysis import Analysis
 from lab.report.summary import check as summary_check
@@ -35,8 +35,11 @@ def write_reports(
         move_aside(store.root / "upgrade.md", _is_generated_upgrade_report, warn)
         write_atomically(store.root / "upgrade.md", upgrades)
     summary = summary_check.render_marked(analyses, grid, read_notes(store))
-    move_aside(store.root / "summary.md", summary_check.is_generated, warn)
-    write_atomically(store.root / "summary.md", summary)
+    path = store.root / "summary.md"
+    # A report that changes in every release would conflict with every clone that has committed its own.
+    if summary_check.omit_release(read_if_possible(str(path))) != summary_check.omit_release(summary):
+        move_aside(path, summary_check.is_generated, warn)
+        write_atomically(path, summary)
 
 
 def _is_generated_upgrade_report(text: str) -> bool:
