@@ -86,8 +86,6 @@ class Node:
     """Returns the error message if a disk of this machine that holds the node has been full since the boot."""
     explain_hang: Callable[[], str] | None = None
     """Set if the engine can make a program hang. Returns the cause while one does."""
-    kernel_lacks: tuple[str, ...] = ()
-    """The features of the lab's own kernel that this one lacks, if it is from an older exported folder."""
 
     def check_disks(self) -> None:
         """Raise DiskFull if writes of the node may have been lost, so that nothing that it reports can be trusted."""
@@ -201,10 +199,6 @@ class Provider(ABC):
     def prepare(self) -> None:
         """Download or build the image and kernel, so that :meth:`node` only has to boot."""
         return
-
-    def list_missing_features(self) -> tuple[str, ...]:
-        """Return what :attr:`Node.kernel_lacks` will be for the next node."""
-        return ()
 
     def describe_own_kernel(self) -> str:
         """Return the release of the next node's kernel if the lab builds that kernel, or else an empty string."""

@@ -14,7 +14,6 @@ from lab.experiment.model import Experiment
 from lab.kubernetes import Kubernetes
 from lab.kubernetes.contract import ARTICLE_THRESHOLD
 from lab.nodes.contract import Provider
-from lab.nodes.local import kernel
 from lab.report.ending.result_line import describe_result
 from lab.results.cached import CachedStore
 from lab.results.grid import ResultGrid, build_grid
@@ -108,11 +107,9 @@ class Lab:
 
         The method does not check that their binaries can be obtained.
         """
-        missing = self.provider.list_missing_features()
         return node_setup.describe(
             kernel_release=self.provider.describe_own_kernel(),
-            kernel_lacks=missing,
-            has_services=self.experiment.uses_services and kernel.KUBE_PROXY_MODULES not in missing,
+            has_services=self.experiment.uses_services,
             threshold=eviction_threshold.describe(self.kubelet_settings),
         )
 
@@ -128,10 +125,6 @@ class Lab:
         """Return whether the nodes of a plan should have kube-proxy and CoreDNS."""
         is_upstream = all(cell.distro == "upstream" for cell in plan.cells)
         return is_upstream and (plan.keep == "always" or self.experiment.uses_services)
-
-    def should_fetch_addons(self, plan: Plan) -> bool:
-        """Return whether to fetch kube-proxy and CoreDNS: the plan needs them, and the node's kernel supports them."""
-        return self.needs_addons(plan) and kernel.KUBE_PROXY_MODULES not in self.provider.list_missing_features()
 
     def mask(self, text: str) -> str:
         """Return a log line or error message with the values of the experiment's Secrets masked.

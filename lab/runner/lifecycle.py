@@ -16,7 +16,6 @@ from lab.kubernetes.contract import Cluster
 from lab.kubernetes.upstream.program import start_program
 from lab.nodes import hugepages
 from lab.nodes.contract import Node
-from lab.nodes.local import kernel
 from lab.nodes.remote.host import RemoteHost
 from lab.runner import busy_machine, keeping
 from lab.runner.attempt import store_attempt
@@ -49,7 +48,7 @@ def measure_cell(cell: Cell, plan: Plan, lab: Lab, on_kept: Callable[[str], None
             ):
                 _finish_boot(node, run)
                 _install_kubernetes(node, run)
-                _start_services(node, run)
+                _start_services(run)
                 _import_images(node, run)
                 _start_program(run)
                 _check_node(node, run)
@@ -101,7 +100,7 @@ def _gather_files(run: CellRun) -> dict[str, Path]:
     if lab.experiment.program:
         files.update(lab.kubernetes.prepare_program(lab.experiment.program))
     files.update(lab.fetch_images(run.plan).files)
-    if lab.should_fetch_addons(run.plan):
+    if lab.needs_addons(run.plan):
         files.update(lab.kubernetes.prepare_addons(run.cell).files)
     if run.has_timer_slack:
         files.update(TIMER_SLACK_FILES)
@@ -219,26 +218,19 @@ def _install_kubernetes(node: Node, run: CellRun) -> None:
     )
 
 
-def _start_services(node: Node, run: CellRun) -> None:
+def _start_services(run: CellRun) -> None:
     """Start kube-proxy and CoreDNS if the experiment's pods use Services. If they cannot run, log a warning."""
     if not run.lab.experiment.uses_services:
         return
     cluster = run.get_cluster()
     assert cluster.extend is not None
     assert cluster.read_again is not None
-    if reason := _explain_missing_services(node, run):
+    if reason := run.lab.kubernetes.prepare_addons(run.cell).problem:
         run.log(f"warning: the pods have no Services or DNS: {reason}")
         return
     run.show_status("install", "starting kube-proxy and CoreDNS")
     cluster.extend(with_services=True, is_for_work=False)
     run.cluster = cluster.read_again()
-
-
-def _explain_missing_services(node: Node, run: CellRun) -> str:
-    """Return the reason why a node cannot run kube-proxy and CoreDNS. Return an empty string if it can run them."""
-    if kernel.KUBE_PROXY_MODULES in node.kernel_lacks:
-        return f"the exported kernel lacks {kernel.KUBE_PROXY_MODULES}"
-    return run.lab.kubernetes.prepare_addons(run.cell).problem
 
 
 def _import_images(node: Node, run: CellRun) -> None:
@@ -333,7 +325,7 @@ def _hand_over(cluster: Cluster, run: CellRun) -> str:
     is_for_work = run.plan.keep == "always" and not run.has_aborted
     missing_services = ""
     if is_for_work and lab.needs_addons(run.plan):
-        missing_services = _explain_missing_services(cluster.node, run)
+        missing_services = lab.kubernetes.prepare_addons(run.cell).problem
     limits = keeping.hand_over(cluster, lab, is_for_work=is_for_work, missing_services=missing_services)
     keeping.check_reachable(cluster)
     return limits

@@ -64,7 +64,7 @@ def run_batches(plan: Plan, lab: Lab, on_kept: Callable[[str], None], on_failure
     lab = replace(lab, wait_budget=WaitBudget(is_shared=lab.provider.is_local))
     exits: list[CellExit] = []
     with lab.display.live(fork=lab.provider.is_local):
-        with_addons = lab.should_fetch_addons(plan)
+        with_addons = lab.needs_addons(plan)
         build_missing(plan.cells, lab.kubernetes, lab.provider, lab.log, lab.display, with_addons=with_addons)
         if lab.experiment.program:
             # Built here, so that a compile error is reported once and not by every cell.

@@ -162,9 +162,6 @@ class FakeBackend:
     def count_memory_on_disk_mib(self):
         return 0
 
-    def list_missing_features(self):
-        return ()
-
     def describe_own_kernel(self):
         return ""
 

@@ -53,10 +53,9 @@ def machine(experiment, node, monkeypatch):
 
     monkeypatch.setattr(FakeBackend, "describe_node", lambda self: describe(self) | {"engine": state["engine"]})
     monkeypatch.setattr(FakeBackend, "describe_own_kernel", describe_own_kernel)
-    monkeypatch.setattr(FakeBackend, "list_missing_features", lambda self: state["lacks"])
     monkeypatch.setattr(FakeBackend, "install", install_with_setup)
     monkeypatch.setattr("lab.experiment.model.Experiment.uses_services", property(lambda self: state["services"]))
-    monkeypatch.setattr("lab.runner.lifecycle._start_services", lambda node, run: None)
+    monkeypatch.setattr("lab.runner.lifecycle._start_services", lambda run: None)
     return state
 
 

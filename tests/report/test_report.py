@@ -34,12 +34,11 @@ from lab.report.junit import render_junit
 from lab.report.omissions import describe_mixed
 from lab.report.page import html as page
 from lab.report.summary import markdown as summary
-from lab.report.summary import remarks
+from lab.report.summary import pictures, remarks
 from lab.report.versions import format_versions
 from lab.results.grid import build_grid
 from lab.results.identity.compare import identify_plan
 from lab.results.identity.revisions import CURRENT, REVISION
-from lab.report.summary import pictures
 from lab.results.reading import Reading
 from lab.results.standing import Standing
 from lab.results.store import Attempt
@@ -75,7 +74,9 @@ def attempt(version: str, stage: str, *, claims_text: str | None = None, **chang
         exclusion_reasons=(),
         extra={},
         claim_digests=frozenset(),
-        **{field.name: getattr(judged, field.name) for field in dataclasses.fields(judged) if field.name != "stand_ins"},
+        **{
+            field.name: getattr(judged, field.name) for field in dataclasses.fields(judged) if field.name != "stand_ins"
+        },
     )
     return dataclasses.replace(reading, **changes)
 

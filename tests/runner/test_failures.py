@@ -26,7 +26,6 @@ from lab.core.rentals import RentalState
 from lab.core.signals import GRACE_S, compute_grace_s, interrupt_on_signal
 from lab.kubernetes.upstream.addons import Addons
 from lab.nodes.digitalocean.provider import make_rental
-from lab.nodes.local import kernel
 from lab.nodes.remote.host import RemoteHost
 from lab.nodes.ssh import KeyPair
 from lab.results.identity.revisions import CURRENT, find_revision
@@ -120,28 +119,26 @@ def test_a_node_is_announced_even_if_its_hand_over_fails(lab, notes):
 
 
 @pytest.mark.parametrize(
-    ("keep", "problem", "kernel_lacks", "reason"),
+    ("keep", "problem", "reason"),
     [
-        ("always", "", (), ""),
-        ("always", "coredns v1 could not be built", (), "coredns v1 could not be built"),
-        ("always", "", ("IPv6", kernel.KUBE_PROXY_MODULES), "the exported kernel lacks"),
-        ("failed", "", (), "after the failure"),
+        ("always", "", ""),
+        ("always", "coredns v1 could not be built", "coredns v1 could not be built"),
+        ("failed", "", "after the failure"),
     ],
 )
-def test_a_kept_cluster_has_services_or_says_why_not(lab, keep, problem, kernel_lacks, reason):
+def test_a_kept_cluster_has_services_or_says_why_not(lab, keep, problem, reason):
     kept = []
     install = lab.kubernetes.install
     extend = Mock()
     lab.kubernetes.install = lambda *args, **kwargs: replace(install(*args, **kwargs), extend=extend)
     lab.kubernetes.prepare_addons = Mock(return_value=Addons(problem=problem))
-    lab.provider.node_changes = {"kernel_lacks": kernel_lacks}
 
     measure_cell(NEW, plan(replaying("class", raising(NodeError("slow"))), keep=keep), lab, kept.append)
 
     extend.assert_called_once_with(with_services=not reason, is_for_work=keep == "always")
     assert ("lacks Services, DNS" in kept[0]) == bool(reason)
     assert reason in kept[0]
-    assert lab.kubernetes.prepare_addons.called == (keep == "always" and not kernel_lacks)
+    assert lab.kubernetes.prepare_addons.called == (keep == "always")
 
 
 def test_a_failed_hand_over_does_not_replace_the_fault_of_the_node(lab):

@@ -98,9 +98,6 @@ class Provider:
     def count_memory_on_disk_mib(self):
         return 0
 
-    def list_missing_features(self):
-        return self.node_changes.get("kernel_lacks", ())
-
     def describe_own_kernel(self):
         return ""
 

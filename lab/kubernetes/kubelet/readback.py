@@ -11,7 +11,7 @@ from lab.kubernetes.client.kubectl import Kubectl, parse_object
 from lab.kubernetes.contract import KUBELET_URL, PROJECT_FOLDER
 from lab.kubernetes.features.gates import check_gates_applied, filter_gate_metrics
 from lab.kubernetes.kubelet.settings import check_config_applied
-from lab.kubernetes.node_facts import KERNEL_LACKS, UNKNOWN_GATES, NodeFacts, parse_node_facts
+from lab.kubernetes.node_facts import UNKNOWN_GATES, NodeFacts, parse_node_facts
 from lab.nodes.contract import Node
 from lab.nodes.host import Command, Host
 
@@ -77,8 +77,6 @@ def read_back(
         "binaries.json": json.dumps(binaries.sha256, indent=1) + "\n",
         **verify_gates(cells, gates, metrics),
     }
-    if node.kernel_lacks:
-        texts[KERNEL_LACKS] = ", ".join(node.kernel_lacks) + "\n"
     return environment, texts
 
 

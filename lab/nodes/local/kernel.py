@@ -41,8 +41,6 @@ BUILT_FILES = 1042
 KERNEL_BUILD_CPU_S = 430.0
 """The number of compiled files and the CPU time of a build, for progress estimates."""
 PROGRESS_S = 30.0
-KUBE_PROXY_MODULES = "the netfilter modules of kube-proxy"
-"""One of the features in ``node.config``."""
 UNPATCHED_SUFFIX = "-unpatched"
 UNPATCHED_EFFECT = "nodes use up to twice the CPU time, and large programs can hang or crash"
 

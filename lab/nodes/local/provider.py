@@ -45,6 +45,9 @@ ADD_SWAP = "fallocate -l {mib}M /swap && chmod 600 /swap && mkswap /swap && swap
 COUNT_CPUS = Command(argv=("grep", "--count", "^processor", "/proc/cpuinfo"), repeatable=True)
 """Unlike ``nproc``, this also counts the CPUs of the kernel parameter ``isolcpus``."""
 BOOT_S = 180.0
+REPLACE_KERNEL = (
+    "export the folder again, or use one without a uml-* file, so that the lab builds a kernel"
+)
 
 
 class LocalProvider(folders.FolderProvider):
@@ -116,15 +119,6 @@ class LocalProvider(folders.FolderProvider):
             return [f"cannot tell whether an earlier run left a local node: {error}"]
         return [f"an earlier run left the local node {name}: run `lab gc` to delete it" for name in left_over]
 
-    def list_missing_features(self) -> tuple[str, ...]:
-        """See :class:`lab.nodes.contract.Provider`. A kernel that the lab builds itself lacks nothing."""
-        if not self._uses_user_mode():
-            return ()
-        _, archive = kernel.find(self._cache, self._artifacts)
-        if archive is None:
-            return ()
-        return kernel.list_missing_features(self._ensure_kernel())
-
     def find_cpu_limit(self) -> int:
         """Return how many CPUs the engine can give. User-Mode Linux would silently boot with fewer than asked for."""
         if self.engine() == KVM:
@@ -193,7 +187,9 @@ class LocalProvider(folders.FolderProvider):
         self._warn([self._check_engine()])
         if self._uses_user_mode():
             self._ensure_kernel()
-        self._warn([*self._check_versions(), *self._check_kernel()])
+        checks = [*self._check_versions(), *self._check_kernel()]
+        require(checks)
+        self._warn(checks)
 
     def replace_unpatched_kernel(self) -> None:
         """Build the kernel again if its last build had to leave out the patch."""
@@ -201,21 +197,21 @@ class LocalProvider(folders.FolderProvider):
             kernel.replace_unpatched(self._cache, self._progress)
 
     def _check_kernel(self) -> list[Check]:
-        """Return a warning if the kernel is unpatched, or is from the artifacts and older than the recipe."""
+        """Return a failure if the kernel is from the artifacts and outdated, and a warning if it is unpatched."""
+        if outdated := self._describe_outdated_kernel():
+            return [Check("kernel", outdated, fix=REPLACE_KERNEL)]
         if self.describe_own_kernel().endswith(kernel.UNPATCHED_SUFFIX):
             command = "lab fetch VERSIONS"
             if not kernel.is_built_unpatched(self._cache):
                 command = f"env -u LAB_ARTIFACTS {command}"
             state = f"it lacks kernel.patch, so {kernel.UNPATCHED_EFFECT}; `{command}` builds it again"
             return [Check("kernel", state, is_warning=True)]
-        missing = self.list_missing_features()
-        if not missing:
-            return []
-        state = (
-            f"the kernel in {self._artifacts} is outdated and lacks {', '.join(missing)}; "
-            "export the folder again with this version, or remove its uml-* file so that the lab builds a kernel"
-        )
-        return [Check("kernel", state, is_warning=True)]
+        return []
+
+    def _describe_outdated_kernel(self) -> str:
+        _, archive = kernel.find(self._cache, self._artifacts)
+        missing = kernel.list_missing_features(self._ensure_kernel()) if archive and self._uses_user_mode() else ()
+        return f"{archive} is outdated, and lacks {missing[0]}" if missing else ""
 
     def _ensure_kernel(self) -> Path:
         target, archive = kernel.find(self._cache, self._artifacts)
@@ -303,7 +299,6 @@ class LocalProvider(folders.FolderProvider):
             explain_exit=partial(explain_exit, folder, running),
             explain_full_disk=watch.explain,
             explain_hang=self._build_hang_check(running[0].pid),
-            kernel_lacks=self.list_missing_features(),
         )
 
     def _build_hang_check(self, machine_pid: int) -> Callable[[], str] | None:

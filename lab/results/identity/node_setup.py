@@ -24,7 +24,9 @@ SUBJECTS = {KERNEL: "the kernel was", SERVICES: "Services were", THRESHOLD: "the
 ABSENT = {KERNEL: "not the lab's own", SERVICES: "not running", THRESHOLD: "not recorded"}
 
 
-def describe(*, kernel_release: str, kernel_lacks: Sequence[str], has_services: bool, threshold: str) -> dict[str, str]:
+def describe(
+    *, kernel_release: str, has_services: bool, threshold: str, kernel_lacks: Sequence[str] = ()
+) -> dict[str, str]:
     """Return a node's setup, such as ``{"eviction_threshold": "100Mi", "kernel": "7.2.12-node-lab-0a1b2c3d"}``.
 
     Pass an empty ``kernel_release`` unless the node runs the lab's own kernel. Any features in ``kernel_lacks`` are

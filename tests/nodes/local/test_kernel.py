@@ -148,7 +148,7 @@ def test_the_features_that_a_kernel_lacks_are_named(tmp_path):
         return kernel.list_missing_features(binary)
 
     assert list_missing() == ()
-    assert list_missing("CONFIG_IPV6", "CONFIG_IP_NF_TARGET_REJECT") == ("IPv6", kernel.KUBE_PROXY_MODULES)
+    assert list_missing("CONFIG_IPV6", "CONFIG_IP_NF_TARGET_REJECT") == ("IPv6", "the netfilter modules of kube-proxy")
 
 
 def test_missing_tools_stop_the_build_before_the_download(tmp_path, monkeypatch):

@@ -18,8 +18,6 @@ PROGRAM = "/opt/lab/stock-behaviour"
 @pytest.fixture(scope="module")
 def node(cache, artifacts, tmp_path_factory):
     provider = LocalProvider(cache, artifacts, NodeOptions(vcpus=2, memory_mib=512), print)
-    if provider.list_missing_features():
-        pytest.skip("the kernel in LAB_ARTIFACTS is outdated: run `env -u LAB_ARTIFACTS lab fetch 1.37`")
     program = tmp_path_factory.mktemp("program") / "stock-behaviour"
     subprocess.run([require_program("gcc"), "-static", "-pthread", "-o", program, SOURCE], check=True)
     with provider.node("stock", expires_s=time.time() + 3600, files={PROGRAM: program}, keep=lambda: False) as node:
