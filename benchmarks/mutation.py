@@ -117,7 +117,7 @@ AREAS = {
         {f"lab.tools.tryout.limits.{name}": ["*"] for name in ("bounds", "choice", "search", "sharing", "trials")},
         ["tests/tools/tryout/limits"],
     ),
-    "revisions": ({"lab.results.identity.revisions": ["*"]}, ["tests/results"]),
+    "revisions": ({"lab.results.earlier.revisions": ["*"]}, ["tests/results"]),
     "masking": (
         {
             "lab.core.masks": ["*"],
@@ -125,7 +125,7 @@ AREAS = {
             "lab.preparation.masks.escapes": ["*"],
             "lab.preparation.masks.masking": ["*"],
             "lab.preparation.masks.secrets": ["*"],
-            "lab.results.old_rules": ["*"],
+            "lab.results.earlier.old_rules": ["*"],
             "lab.preparation.masks.masked_output": ["*"],
         },
         [

@@ -8,11 +8,11 @@ from functools import lru_cache
 from lab.core.model import JSON, UsageError
 from lab.core.texts import read_text
 from lab.experiment.files import Parser
-from lab.experiment.legacy import read_with_pyyaml
 from lab.experiment.model import Experiment
 from lab.experiment.schema import NAMESPACE
 from lab.manifest.read import Item, Problem, SourceText, read
 from lab.manifest.workloads import get_mapping
+from lab.results.earlier.manifests import read_with_pyyaml
 
 STAGE_NAME = "dry-run"
 _KEY = f"stages.{STAGE_NAME}.manifest"

@@ -33,8 +33,8 @@ from lab.report.versions import (
     name_in_sentence,
 )
 from lab.results.choice import get_sort_key
+from lab.results.earlier.revisions import RevisionChange
 from lab.results.identity.compare import name_inputs
-from lab.results.identity.revisions import RevisionChange
 from lab.results.reading import SUBSTITUTED_KEYS, Reading
 from lab.results.standing import Standing
 from lab.results.tables import Group, StageTable, get_question, name_kind

@@ -9,7 +9,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 
 from lab.claims import history, ranges
-from lab.results.migration import PriorClaims, find_prior_claims, store_prior_claims
+from lab.results.earlier.migration import PriorClaims, find_prior_claims, store_prior_claims
 from lab.results.store import Attempt, Store
 
 

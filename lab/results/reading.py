@@ -17,8 +17,8 @@ from lab.core.model import EXIT_UNKNOWN, Judgement, Verdict, combine_exit_codes,
 from lab.core.old_rules import OldRule
 from lab.experiment.model import Experiment
 from lab.observe.starvation import PROVIDER
-from lab.results.migration import find_prior_claims
-from lab.results.old_rules import read_with_rules
+from lab.results.earlier.migration import find_prior_claims
+from lab.results.earlier.old_rules import read_with_rules
 from lab.results.stand_ins import find_written, has_ended_doubt
 from lab.results.store import Attempt
 from lab.stages import by_name

@@ -13,8 +13,8 @@ from lab.claims.stand_ins.written import WRITTEN, Written, describe_written, rea
 from lab.core.model import Judgement
 from lab.experiment.model import Experiment
 from lab.kubernetes.contract import ARTICLE_THRESHOLD
+from lab.results.earlier.revisions import FIRST_WITH_OWN_NAMESPACES, find_revision
 from lab.results.identity import eviction_threshold
-from lab.results.identity.revisions import FIRST_WITH_OWN_NAMESPACES, find_revision
 from lab.results.identity.stored import INPUT_ERRORS
 from lab.results.store import Attempt
 from lab.stages import by_name

@@ -12,8 +12,8 @@ from enum import StrEnum
 from lab.core.model import Cell
 from lab.experiment.model import Experiment
 from lab.results.choice import Facts, get_facts
+from lab.results.earlier import revisions
 from lab.results.edits import name_edits
-from lab.results.identity import revisions
 from lab.results.identity.compare import Identity, IdentityDifference
 from lab.results.reading import Reading
 

@@ -3,7 +3,7 @@
 ::
 
     results/<cell>/<stage>/<NNNN>-<token>/   raw/*  stamp.json  SHA256SUMS  .gitignore
-    results/<cell>/<stage>/claims.json   only for old results, see :mod:`lab.results.migration`
+    results/<cell>/<stage>/claims.json   only for old results, see :mod:`lab.results.earlier.migration`
     results/_runs/<run>/*.json       the duration of each phase, per cell
     results/_smoke/...               the same layout for quick runs, which no summary includes
     results/_reference/...           the same layout for shipped results, see :mod:`lab.results.reference`

@@ -22,9 +22,9 @@ from lab.results.choice import (
     get_sort_key,
     rank,
 )
+from lab.results.earlier.revisions import RevisionChange, mark_changes
 from lab.results.identity import node_setup
 from lab.results.identity.compare import Identity, name_inputs
-from lab.results.identity.revisions import RevisionChange, mark_changes
 from lab.results.reading import Reading
 from lab.results.standing import Standing, State, assess
 from lab.results.store import Attempt

@@ -16,7 +16,7 @@ from lab.core.model import Cell, Verdict
 from lab.core.old_rules import OldRule
 from lab.core.partial_text import MAX_MESSAGE_CHARS, TextReader
 from lab.preparation.masks.masking import Masker
-from lab.results.old_rules import read_with_rules
+from lab.results.earlier.old_rules import read_with_rules
 from lab.results.store import Store
 from lab.workloads.pod_history.container_logs import TAIL_LINES, ContainerLog
 from lab.workloads.steps.stage import STAGE

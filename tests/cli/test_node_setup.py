@@ -13,7 +13,8 @@ from lab.cli.main import main
 from lab.core.model import EXIT_NODE, EXIT_OK, Environment
 from lab.kubernetes.node_facts import KERNEL_LACKS
 from lab.results.contrast import NODE_SOFTWARE
-from lab.results.identity import node_setup, revisions
+from lab.results.earlier import revisions
+from lab.results.identity import node_setup
 from lab.results.store import Store
 from tests.cli.conftest import UNFIXED_TEXTS, FakeBackend
 from tests.conftest import ROOT

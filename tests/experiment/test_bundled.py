@@ -10,7 +10,7 @@ import pytest
 from lab.claims import history
 from lab.core.model import UsageError
 from lab.experiment.loading import find_experiment
-from lab.results.migration import PriorClaims, find_prior_claims
+from lab.results.earlier.migration import PriorClaims, find_prior_claims
 from lab.results.store import Store
 from tests.conftest import ROOT
 

@@ -4,7 +4,8 @@ from unittest.mock import Mock
 
 import pytest
 
-from lab.results.identity import earlier, revisions
+from lab.results.earlier import revisions
+from lab.results.earlier import stamps as earlier
 from lab.stages import by_name
 from tests.stages.common.admissions.test_placement import build_pod, load
 

@@ -36,9 +36,9 @@ from lab.report.page import html as page
 from lab.report.summary import markdown as summary
 from lab.report.summary import pictures, remarks
 from lab.report.versions import format_versions
+from lab.results.earlier.revisions import CURRENT, REVISION
 from lab.results.grid import build_grid
 from lab.results.identity.compare import identify_plan
-from lab.results.identity.revisions import CURRENT, REVISION
 from lab.results.reading import Reading
 from lab.results.standing import Standing
 from lab.results.store import Attempt

@@ -21,9 +21,9 @@ from lab.report.omissions import describe_omissions
 from lab.report.reruns import plan_missing, plan_return
 from lab.report.summary.blocks import Bullets, Collapsed, Heading
 from lab.report.summary.layout import lay_out
+from lab.results.earlier.revisions import CURRENT, REVISION
 from lab.results.grid import build_grid
 from lab.results.identity.compare import identify_plan
-from lab.results.identity.revisions import CURRENT, REVISION
 from lab.results.reading import Reading
 from lab.results.standing import State
 from lab.stages import by_name

@@ -15,7 +15,7 @@ from lab.claims.judge import judge
 from lab.claims.walk import Walk
 from lab.cli.main import main
 from lab.results import archive
-from lab.results.migration import find_prior_claims
+from lab.results.earlier.migration import find_prior_claims
 from lab.results.reference import is_in_folder, read_shipped_runs
 from lab.results.store import Attempt, Store
 from lab.stages import by_name

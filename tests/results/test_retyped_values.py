@@ -5,7 +5,7 @@ import shutil
 
 import pytest
 
-from lab.results.identity.revisions import REVISION, SOURCES
+from lab.results.earlier.revisions import REVISION, SOURCES
 from lab.results.identity.stored import identify, list_changes
 from lab.stages import by_name
 from tests.conftest import ROOT

@@ -10,8 +10,8 @@ from lab.experiment.loading import read_experiment
 from lab.experiment.loads import build_command
 from lab.experiment.schema import Load
 from lab.report.analysis import build_analyses
+from lab.results.earlier.revisions import REVISION, SOURCES, list_missed_changes
 from lab.results.identity.compare import identify_plan
-from lab.results.identity.revisions import REVISION, SOURCES, list_missed_changes
 from lab.results.identity.stored import identify, list_changes
 from lab.results.store import Store
 from lab.stages import by_name

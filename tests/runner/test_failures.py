@@ -28,7 +28,7 @@ from lab.kubernetes.upstream.addons import Addons
 from lab.nodes.digitalocean.provider import make_rental
 from lab.nodes.remote.host import RemoteHost
 from lab.nodes.ssh import KeyPair
-from lab.results.identity.revisions import CURRENT, find_revision
+from lab.results.earlier.revisions import CURRENT, find_revision
 from lab.runner.lifecycle import measure_cell
 from tests.runner.test_run import NEW, OLD, lab, notes, plan, raising, replaying, run, usual_signals  # noqa: F401
 

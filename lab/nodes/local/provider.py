@@ -45,9 +45,7 @@ ADD_SWAP = "fallocate -l {mib}M /swap && chmod 600 /swap && mkswap /swap && swap
 COUNT_CPUS = Command(argv=("grep", "--count", "^processor", "/proc/cpuinfo"), repeatable=True)
 """Unlike ``nproc``, this also counts the CPUs of the kernel parameter ``isolcpus``."""
 BOOT_S = 180.0
-REPLACE_KERNEL = (
-    "export the folder again, or use one without a uml-* file, so that the lab builds a kernel"
-)
+REPLACE_KERNEL = "export the folder again, or use one without a uml-* file, so that the lab builds a kernel"
 
 
 class LocalProvider(folders.FolderProvider):

@@ -14,8 +14,8 @@ from lab.report import article_claims as article
 from lab.report.analysis import Analysis
 from lab.report.summary.blocks import Block, Code, Heading, Notes, Paragraph
 from lab.report.versions import name_exactly
-from lab.results import archive, reference
-from lab.results.identity import eviction_threshold, node_setup, recorded
+from lab.results import archive, recorded, reference
+from lab.results.identity import eviction_threshold, node_setup
 from lab.results.recipe import read_recipe
 from lab.results.store import Attempt
 from lab.results.tables import StageTable

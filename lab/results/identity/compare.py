@@ -56,9 +56,9 @@ from typing import Any
 
 from lab.core import node_scripts
 from lab.core.model import Stamp
+from lab.results.earlier.revisions import RevisionChange
 from lab.results.identity import eviction_threshold, node_setup
 from lab.results.identity.node_setup import NodeSetup
-from lab.results.identity.revisions import RevisionChange
 
 FLAG_BY_INPUT = {"param/order": "--order", "param/pairs": "--reps", "param/repetitions": "--reps"}
 RUN_INPUTS = (*FLAG_BY_INPUT, "image/")

@@ -13,7 +13,7 @@ from lab.core.formatting import MIB
 from lab.core.model import ParseError
 from lab.kubernetes.contract import ARTICLE_THRESHOLD
 from lab.manifest.workloads import get_mapping
-from lab.results.identity import recorded
+from lab.results import recorded
 from lab.results.store import Attempt
 from lab.rules.quantities import parse_memory_bytes
 from lab.stages.eviction.threshold import SIGNAL

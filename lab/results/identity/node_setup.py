@@ -11,7 +11,8 @@ from collections.abc import Mapping, Sequence
 
 from lab.kubernetes.node_facts import KERNEL_LACKS
 from lab.kubernetes.upstream.pod_network import DNS_ADDRESS
-from lab.results.identity import eviction_threshold, recorded
+from lab.results import recorded
+from lab.results.identity import eviction_threshold
 from lab.results.store import Attempt
 
 NodeSetup = Mapping[str, str]

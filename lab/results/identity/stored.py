@@ -16,10 +16,12 @@ from lab.experiment.loading import make_empty_experiment
 from lab.experiment.model import Experiment
 from lab.experiment.schema import NodeSettings
 from lab.nodes.contract import NodeOptions
-from lab.results.identity import earlier, eviction_threshold, node_setup, recorded
-from lab.results.identity.article_quota import QUOTA_INPUT, has_omitted_quota
+from lab.results import recorded
+from lab.results.earlier import stamps as earlier
+from lab.results.earlier.article_quota import QUOTA_INPUT, has_omitted_quota
+from lab.results.earlier.revisions import list_missed_changes, mark_changes
+from lab.results.identity import eviction_threshold, node_setup
 from lab.results.identity.compare import RUN_INPUTS, Identity, IdentityDifference, compare, identify_plan
-from lab.results.identity.revisions import list_missed_changes, mark_changes
 from lab.results.store import Attempt
 from lab.stages import by_name
 from lab.stages.common.contract import Options

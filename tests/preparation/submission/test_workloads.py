@@ -8,7 +8,7 @@ import pytest
 from lab.kubernetes.client.kubectl import Kubectl
 from lab.nodes.host import Completed
 from lab.preparation.submission.workloads import Controllers
-from lab.results.identity import revisions
+from lab.results.earlier import revisions
 from lab.stages import by_name
 from lab.stages.common.admissions import judged_fields
 from tests.stages.common.admissions.test_placement import build_attempt, build_quota, list_warnings, load

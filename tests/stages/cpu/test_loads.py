@@ -8,7 +8,7 @@ import pytest
 from lab.core.model import EXIT_OK
 from lab.experiment.loading import read_experiment
 from lab.experiment.loads import SPIN
-from lab.results.identity.revisions import CURRENT, FIRST_WITH_WRITTEN_LOADS, list_missed_changes
+from lab.results.earlier.revisions import CURRENT, FIRST_WITH_WRITTEN_LOADS, list_missed_changes
 from lab.results.store import Store
 from lab.stages.cpu.loads import Demand, describe_demand
 from lab.stages.cpu.stage import STAGE

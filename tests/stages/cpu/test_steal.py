@@ -16,7 +16,7 @@ from hypothesis import strategies as st
 from lab.claims.history import ClaimFile
 from lab.claims.judge import judge
 from lab.core.model import Environment, Stamp, Verdict
-from lab.results.identity import revisions
+from lab.results.earlier import revisions
 from lab.results.reading import read
 from lab.results.store import Store
 from lab.stages.common.contract import Options

@@ -13,7 +13,7 @@ CHOICES = f"""\
 Stored attempts would share a table with new ones that were measured differently. Do one of these:
   * If every attempt of a stage can differ, increment the stage's `version`.
   * If only some can, or the installation changed, add a `RevisionChange` with a new revision \
-to lab/results/identity/revisions.py.
+to lab/results/earlier/revisions.py.
     Its `affects` must be true for these scenarios.
   * If no result can differ, say why: {UPDATE} --same-results "REASON" [SCENARIO ...]
 After either of the first two, run: {UPDATE}"""

@@ -10,7 +10,7 @@ import pytest
 from lab.core.model import Environment, LabError, Stamp
 from lab.experiment.model import Experiment
 from lab.kubernetes.contract import Cluster
-from lab.results.identity import revisions
+from lab.results.earlier import revisions
 from lab.results.store import Store
 from lab.stages import by_name
 from lab.stages.common.contract import Options, Setup, Stage

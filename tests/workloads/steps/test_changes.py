@@ -9,7 +9,7 @@ import pytest
 from lab.claims import history
 from lab.core.old_rules import OldRule
 from lab.experiment.loading import read_experiment
-from lab.results.identity.revisions import list_missed_changes
+from lab.results.earlier.revisions import list_missed_changes
 from lab.results.reading import read
 from lab.results.store import Store
 from lab.workloads.pod_history.timeline import Kind

@@ -14,7 +14,7 @@ from lab.experiment.model import Experiment
 from lab.experiment.namespaces import get_written_namespace
 from lab.experiment.schema import NAMESPACE
 from lab.manifest.workloads import get_mapping, list_mappings
-from lab.results.identity import recorded
+from lab.results import recorded
 from lab.results.store import Attempt
 from lab.stages import by_name
 from lab.stages.common.admissions import placement, residents, undecided

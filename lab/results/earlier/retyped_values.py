@@ -10,9 +10,9 @@ from collections.abc import Mapping
 from typing import Any
 
 from lab.core.model import JSON
-from lab.experiment import pyyaml_rules
 from lab.experiment.model import Experiment
-from lab.results.identity import recorded
+from lab.results import recorded
+from lab.results.earlier import pyyaml_rules
 from lab.results.store import Attempt
 from lab.stages import by_name
 

@@ -12,12 +12,12 @@ import yaml
 from msgspec import structs
 
 from lab.core.model import UsageError
-from lab.experiment import legacy
 from lab.experiment.files import read_folder
 from lab.experiment.model import Experiment
 from lab.manifest.documents import load_documents
 from lab.manifest.read import Item, Problem, SourceText
 from lab.manifest.workloads import get_mapping
+from lab.results.earlier import manifests as legacy
 
 
 def restore(experiment: Experiment, names: Collection[str]) -> Experiment:

@@ -19,7 +19,7 @@ from pathlib import Path
 from lab.core.model import Raw
 from lab.core.old_rules import OldRule
 from lab.experiment.loading import read_experiment
-from lab.results.identity.revisions import find_revision
+from lab.results.earlier.revisions import find_revision
 from lab.results.identity.stored import INPUT_ERRORS, identify, list_changes
 from lab.results.store import Attempt
 from lab.stages.common.admissions.records import read_admissions

@@ -20,11 +20,11 @@ from lab.experiment.schema import to_tuple
 from lab.kubernetes.client.status import ContainerStatus, read_status
 from lab.manifest.workloads import get_mapping, list_containers, list_mappings
 from lab.observe.pods import has_readiness_probes
-from lab.results.identity import (
+from lab.results import recorded
+from lab.results.earlier import (
     article_quota,
     hog_targets,
     idle_neighbours,
-    recorded,
     retyped_values,
     surroundings,
     workload_checks,
@@ -184,7 +184,7 @@ def _ran_out_of_tries(attempt: Attempt, experiment: Experiment) -> bool:
     """Return whether ``attempt`` is a cpu measurement that gave up on at least one pod after three invalid tries."""
     if attempt.stage != "cpu":
         return False
-    from lab.results.identity import cpu_windows
+    from lab.results.earlier import cpu_windows
 
     return cpu_windows.ran_out_of_tries(attempt)
 
@@ -193,7 +193,7 @@ def _had_uneven_steal(attempt: Attempt, experiment: Experiment) -> bool:
     """Return whether ``attempt`` is a cpu measurement in which one pod met clearly more CPU steal time than another."""
     if attempt.stage != "cpu":
         return False
-    from lab.results.identity import cpu_windows
+    from lab.results.earlier import cpu_windows
 
     return cpu_windows.had_uneven_steal(attempt)
 

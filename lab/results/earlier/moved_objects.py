@@ -14,7 +14,7 @@ from lab.core.model import JSON, sha256_text
 from lab.experiment.model import Experiment
 from lab.experiment.namespaces import get_written_namespace
 from lab.experiment.schema import NAMESPACE
-from lab.results.identity.revisions import FIRST_WITH_OWN_NAMESPACES, find_revision, may_have_same_sources
+from lab.results.earlier.revisions import FIRST_WITH_OWN_NAMESPACES, find_revision, may_have_same_sources
 from lab.results.store import Attempt
 from lab.stages import by_name
 from lab.stages.common.admissions.placement import STAMP_KEY

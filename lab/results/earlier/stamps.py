@@ -14,14 +14,15 @@ from msgspec import structs
 
 from lab.core.model import JSON, Stamp, sha256_json, sha256_text
 from lab.experiment.cases import HELPERS
-from lab.experiment.legacy import restore_pods
 from lab.experiment.model import Experiment
 from lab.experiment.schema import NODE
 from lab.manifest.numbers import convert_numerals
 from lab.manifest.pods import build_from_template, build_pod
 from lab.manifest.workloads import Workload
-from lab.results.identity import idle_neighbours, moved_objects, recorded, retyped_values
-from lab.results.identity.revisions import (
+from lab.results import recorded
+from lab.results.earlier import idle_neighbours, moved_objects, retyped_values
+from lab.results.earlier.manifests import restore_pods
+from lab.results.earlier.revisions import (
     FIRST_WITH_IDLE_NEIGHBOURS,
     FIRST_WITH_KUBECTL_VALUES,
     FIRST_WITH_WRITTEN_LOADS,
