@@ -10,9 +10,8 @@ from lab.core.texts import read_text
 from lab.experiment.files import Parser
 from lab.experiment.model import Experiment
 from lab.experiment.schema import NAMESPACE
-from lab.manifest.read import Item, Problem, SourceText, read
+from lab.manifest.read import Item, Problem, SourceText
 from lab.manifest.workloads import get_mapping
-from lab.results.earlier.manifests import read_with_pyyaml
 
 STAGE_NAME = "dry-run"
 _KEY = f"stages.{STAGE_NAME}.manifest"
@@ -36,8 +35,7 @@ def read_items(experiment: Experiment, *, required: bool = False) -> Mapping[str
     path = experiment.folder / name
     if not path.is_file():
         raise UsageError(f"{_KEY}: {path} is not a file; its path starts at the folder that has CLAIM.md")
-    parse = read_with_pyyaml if experiment.uses_pyyaml else read
-    return _parse_pods(read_text(path), str(path), parse)
+    return _parse_pods(read_text(path), str(path), experiment.parser)
 
 
 def list_objects(experiment: Experiment) -> list[JSON]:

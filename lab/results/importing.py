@@ -7,8 +7,10 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
+from functools import partial
 
 from lab.claims import history, ranges
+from lab.results.earlier.claim_ranges import list_earlier_ranges
 from lab.results.earlier.migration import PriorClaims, find_prior_claims, store_prior_claims
 from lab.results.store import Attempt, Store
 
@@ -64,7 +66,8 @@ def store_offers(offers: Iterable[Offer], store: Store, run_id: str = "") -> lis
 
 
 def _validate(attempt: Attempt, claims: history.ClaimFile, prior: PriorClaims) -> Attempt:
-    later = ranges.find_later(claims, attempt.stage, attempt.cell, prior.digests, attempt.extra)
+    list_earlier = partial(list_earlier_ranges, attempt, claims)
+    later = ranges.find_later(claims, attempt.stage, attempt.cell, prior.digests, list_earlier)
     names = [claim.id for claim in later]
     reasons = []
     if names:

@@ -17,8 +17,10 @@ from lab.core.model import EXIT_UNKNOWN, Judgement, Verdict, combine_exit_codes,
 from lab.core.old_rules import OldRule
 from lab.experiment.model import Experiment
 from lab.observe.starvation import PROVIDER
+from lab.results.earlier.claim_ranges import list_earlier_ranges
 from lab.results.earlier.migration import find_prior_claims
 from lab.results.earlier.old_rules import read_with_rules
+from lab.results.identity.stored import read_unedited
 from lab.results.stand_ins import find_written, has_ended_doubt
 from lab.results.store import Attempt
 from lab.stages import by_name
@@ -159,12 +161,13 @@ def read(attempt: Attempt, claims: history.ClaimFile, experiment: Experiment | N
     is_assumed = False
     if not attempt.quick:
         prior = find_prior_claims(attempt, claims)
-        newer = ranges.find_later(claims, attempt.stage, attempt.cell, prior.digests, attempt.extra)
+        list_earlier = partial(list_earlier_ranges, attempt, claims)
+        newer = ranges.find_later(claims, attempt.stage, attempt.cell, prior.digests, list_earlier)
         later = {claim.id for claim in newer}
         is_assumed = prior.assumed
     stage = by_name[attempt.stage]
     provider = attempt.environment.must_agree.get("provider", "")
-    raw = {**read_with_rules(attempt, claims.path.parent), PROVIDER: provider}
+    raw = {**read_with_rules(attempt, partial(read_unedited, attempt, claims.path.parent)), PROVIDER: provider}
     written = partial(find_written, attempt, experiment)
     judged = judge(stage, attempt.cell, raw, claims.claims, later, written)
     judgements = judged.judgements

@@ -6,6 +6,7 @@ import pytest
 
 from lab.claims import history as claim_history
 from lab.core.model import Cell, UsageError
+from lab.results.earlier import claim_history as earlier_claims
 from tests.conftest import ROOT
 
 
@@ -17,7 +18,7 @@ def claim_text(name="one", predict="x == 1", stage="cpu", title="t", when="minor
 
 def list_claims(path):
     return [
-        (entry.committed_unix, [claim.id for claim in entry.claims]) for entry in claim_history.list_revisions(path)
+        (entry.committed_unix, [claim.id for claim in entry.claims]) for entry in earlier_claims.list_revisions(path)
     ]
 
 
@@ -111,7 +112,7 @@ def test_digests_are_selected_by_stage_and_cell(repository):
     text = claim_text() + claim_text("other-stage", stage="class") + claim_text("other-version", when="minor < 34")
     repository.commit(text, 100)
     file = claim_history.read(repository.path)
-    [revision] = claim_history.list_revisions(repository.path)
+    [revision] = earlier_claims.list_revisions(repository.path)
     first, _, other_version = (claim.digest for claim in file.claims)
 
     assert file.select_digests("cpu", Cell(distro="upstream", version="v1.37.1")) == {first}
@@ -140,7 +141,7 @@ def test_a_shallow_clone_is_recognized(repository):
     repository.commit(claim_text(), 100)
     repository.commit(claim_text("two"), 200)
     repository.git("clone", "-q", "--depth=1", f"file://{repository.folder}", "shallow")
-    assert [claim_history.is_shallow(repository.folder / name) for name in (".", "shallow")] == [False, True]
+    assert [earlier_claims.is_shallow(repository.folder / name) for name in (".", "shallow")] == [False, True]
 
 
 def test_a_file_is_found_in_a_commit_by_its_content(repository):
@@ -150,6 +151,6 @@ def test_a_file_is_found_in_a_commit_by_its_content(repository):
     repository.commit("{}", 200, file="results/stamp.json")
     folder = repository.folder / "experiment"
 
-    assert claim_history.is_in_commit(folder, "HEAD", b"{}")
-    assert not claim_history.is_in_commit(folder, "HEAD^", b"{}")
-    assert not claim_history.is_in_commit(folder, "HEAD", b"[]")
+    assert earlier_claims.is_in_commit(folder, "HEAD", b"{}")
+    assert not earlier_claims.is_in_commit(folder, "HEAD^", b"{}")
+    assert not earlier_claims.is_in_commit(folder, "HEAD", b"[]")

@@ -20,6 +20,7 @@ from lab.experiment.loads import build_command
 from lab.experiment.schema import Load
 from lab.experiment.upgrade_path import add_upgrade_steps
 from lab.preparation.images.sources import list_sources
+from lab.results.earlier.rendering import turn_back
 from lab.results.identity.compare import identify_plan
 from lab.stages import by_name
 from lab.stages.common.admissions.records import read_admissions
@@ -333,7 +334,7 @@ def test_stored_results_have_the_current_stamps(folder, tmp_path):
             changes = targets[::2]
             effective = add_upgrade_steps(experiment, [stored["cell"]["version"], *changes])
         if folder != ROOT and _has_retired_rows(path.parent):
-            effective = replace(effective, renders_retired_rows=True)
+            effective = turn_back(effective, has_retired_rows=True)
         stamp = by_name[stored["stage"]].stamp(effective, SCRIPTS, Options(**options))
 
         # The runner adds the digests of images, whose archives are not in the repository.

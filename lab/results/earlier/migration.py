@@ -20,6 +20,7 @@ from lab.claims import history
 from lab.core.files import write_atomically
 from lab.core.model import ResultsError
 from lab.results import reference
+from lab.results.earlier import claim_history
 from lab.results.store import SUMS, Attempt, format_json
 
 CLAIMS_FILE = "claims.json"
@@ -67,7 +68,7 @@ def find_prior_claims(attempt: Attempt, file: history.ClaimFile) -> PriorClaims:
     started = attempt.started_unix
     released_before = {digest for digest, time in released.items() if time.timestamp() <= started}
     proven |= current & released_before
-    revisions = history.list_revisions(file.path)
+    revisions = claim_history.list_revisions(file.path)
     before = next((revision for revision in revisions if revision.committed_unix <= started), None)
     if before:
         proven |= before.select_digests(attempt.stage)
@@ -83,7 +84,7 @@ def find_prior_claims(attempt: Attempt, file: history.ClaimFile) -> PriorClaims:
     folder = file.path.parent
     first = revisions[-1]
     stamp = attempt.read_bytes("stamp.json")
-    if history.is_shallow(folder) or history.is_in_commit(folder, first.commit, stamp):
+    if claim_history.is_shallow(folder) or claim_history.is_in_commit(folder, first.commit, stamp):
         return PriorClaims(first.select_digests(attempt.stage), assumed=True)
     return _UNDETERMINED
 

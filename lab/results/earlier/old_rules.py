@@ -14,13 +14,12 @@ Data that an earlier release did not record needs no rule, but limits what the l
 
 from __future__ import annotations
 
-from pathlib import Path
+from collections.abc import Callable, Mapping
 
 from lab.core.model import Raw
 from lab.core.old_rules import OldRule
-from lab.experiment.loading import read_experiment
+from lab.experiment.cases import Case
 from lab.results.earlier.revisions import find_revision
-from lab.results.identity.stored import INPUT_ERRORS, identify, list_changes
 from lab.results.store import Attempt
 from lab.stages.common.admissions.records import read_admissions
 
@@ -44,19 +43,19 @@ That method could miss a brief change. Later revisions also use a watch on the p
 _NOT_OBJECTS = ("namespace", "steps", "neighbour", "[stages.watch]")
 
 
-def read_with_rules(attempt: Attempt, folder: Path) -> Raw:
+def read_with_rules(attempt: Attempt, read_unedited: Callable[[], Mapping[str, Case]]) -> Raw:
     """Return a stored measurement's raw files by name, with markers that tell the parsers to apply old rules.
 
     An old measurement keeps the parsing rules of its time. For example, early releases of the lab counted an eviction
     as a restart. Parsers see only the raw files, so each marker is an empty file, such as ``written-restarts``.
 
-    ``folder`` is the experiment's folder.
+    ``read_unedited`` returns the cases of today's files that have not changed since the measurement.
     """
     raw = attempt.raw()
     rules = []
     if attempt.release in _RELEASES_WITHOUT_GAPS and _LOG_SCRIPT in attempt.stamp.inputs:
         rules.append(OldRule.WHOLE_TAILS)
-        if _may_have_secrets(attempt, raw, folder):
+        if _may_have_secrets(attempt, raw, read_unedited):
             rules.append(OldRule.BARE_MASKS)
     if attempt.stage == "steps" and find_revision(attempt) == 1:
         rules.append(OldRule.STEP_WITHOUT_AFTER)
@@ -67,7 +66,7 @@ def read_with_rules(attempt: Attempt, folder: Path) -> Raw:
     return {**raw, **dict.fromkeys(rules, "")}
 
 
-def _may_have_secrets(attempt: Attempt, raw: Raw, folder: Path) -> bool:
+def _may_have_secrets(attempt: Attempt, raw: Raw, read_unedited: Callable[[], Mapping[str, Case]]) -> bool:
     """Return whether a stored measurement may have included a Secret. The lab masks a Secret's values as ``***``.
 
     A measurement records the names of its manifests but not their kinds, so the kinds are looked up in the experiment's
@@ -77,16 +76,5 @@ def _may_have_secrets(attempt: Attempt, raw: Raw, folder: Path) -> bool:
     objects = names.difference(_NOT_OBJECTS, read_admissions(raw))
     if not objects:
         return False
-    try:
-        experiment = read_experiment(folder)
-    except INPUT_ERRORS:
-        return True
-    if identify(attempt, experiment).experiment_error:
-        return True
-    changes = list_changes(attempt, experiment)
-    for name in objects:
-        if name not in experiment.cases or f"manifest/{name}" in changes:
-            return True
-        if any(obj.get("kind") == "Secret" for obj in experiment.cases[name].objects):
-            return True
-    return False
+    cases = read_unedited()
+    return any(name not in cases or any(obj.get("kind") == "Secret" for obj in cases[name].objects) for name in objects)

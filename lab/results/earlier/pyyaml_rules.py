@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 from collections.abc import Collection, Iterator
-from dataclasses import replace
 from functools import lru_cache
 
 import jinja2
@@ -17,7 +16,8 @@ from lab.experiment.model import Experiment
 from lab.manifest.documents import load_documents
 from lab.manifest.read import Item, Problem, SourceText
 from lab.manifest.workloads import get_mapping
-from lab.results.earlier import manifests as legacy
+from lab.results.earlier.manifests import read_with_pyyaml
+from lab.results.earlier.rendering import turn_back
 
 
 def restore(experiment: Experiment, names: Collection[str]) -> Experiment:
@@ -29,7 +29,7 @@ def restore(experiment: Experiment, names: Collection[str]) -> Experiment:
     written_names = {name.rpartition("/")[2] for name in names}
 
     def parse(text: SourceText, file: str) -> Iterator[Item | Problem]:
-        for item in legacy.read_with_pyyaml(text, file):
+        for item in read_with_pyyaml(text, file):
             if isinstance(item, Item) and str(get_mapping(item.value, "metadata").get("name")) in written_names:
                 yield item
 
@@ -44,7 +44,7 @@ def restore(experiment: Experiment, names: Collection[str]) -> Experiment:
         cases[name] = structs.replace(cases[name], spec=pod.spec, metadata=pod.metadata)
     for name in manifests.objects.keys() & cases.keys():
         cases[name] = structs.replace(cases[name], objects=tuple(manifests.objects[name]))
-    return replace(experiment, cases=cases, templates=_restore_filters(experiment.templates), uses_pyyaml=True)
+    return turn_back(experiment, cases=cases, templates=_restore_filters(experiment.templates), uses_pyyaml=True)
 
 
 def _restore_filters(templates: jinja2.Environment) -> jinja2.Environment:

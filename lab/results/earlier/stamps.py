@@ -22,6 +22,7 @@ from lab.manifest.workloads import Workload
 from lab.results import recorded
 from lab.results.earlier import idle_neighbours, moved_objects, retyped_values
 from lab.results.earlier.manifests import restore_pods
+from lab.results.earlier.rendering import turn_back
 from lab.results.earlier.revisions import (
     FIRST_WITH_IDLE_NEIGHBOURS,
     FIRST_WITH_KUBECTL_VALUES,
@@ -75,7 +76,7 @@ def update_digests(
     built_in = {}
     if attempt.claim_digests is None:
         with_old_values = retyped_values.restore_rendering(attempt, experiment)
-        as_rendered_then = stage.hash_inputs(with_old_values.with_legacy_rendering)
+        as_rendered_then = stage.hash_inputs(turn_back(with_old_values, keeps_only_resources=True))
         # Stages of earlier releases used fewer built-in cases.
         for name, digest in manifests.items():
             if name.removeprefix("manifest/") in HELPERS:
@@ -109,7 +110,7 @@ def _restore_rendering(experiment: Experiment, attempt: Attempt) -> Experiment:
         experiment = replace(experiment, cases=restore_pods(experiment.folder, experiment.cases, build_from_template))
     elif "DaemonSet" in experiment.kinds.values():
         experiment = replace(experiment, cases=restore_pods(experiment.folder, experiment.cases, _omit_tolerations))
-    return replace(experiment, renders_retired_rows=True) if revision <= LAST_RETIRED_REVISION else experiment
+    return turn_back(experiment, has_retired_rows=True) if revision <= LAST_RETIRED_REVISION else experiment
 
 
 def _share_network(experiment: Experiment) -> Experiment:
@@ -166,7 +167,7 @@ def _update_replaced_loads(
     """
     if not _predates_written_loads(attempt) or not may_have_same_sources(attempt, experiment):
         return {}
-    as_then = experiment.with_legacy_rendering if attempt.claim_digests is None else experiment
+    as_then = turn_back(experiment, keeps_only_resources=True) if attempt.claim_digests is None else experiment
     digests = {}
     for name in (*loads.select_neighbours(experiment), *loads.select_pods(experiment)):
         key = f"manifest/{name}"

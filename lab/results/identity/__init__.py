@@ -1,5 +1,5 @@
 """Work out what an attempt (one stored measurement of a stage) measured, and whether two attempts are comparable.
 
-Each of these modules may import only those listed after it: ``stored``, ``earlier``, ``compare``, ``revisions``,
-``node_setup``, ``eviction_threshold``, ``recorded``.
+Each of these modules may import only those listed after it: ``stored``, ``compare``, ``node_setup``,
+``eviction_threshold``.
 """

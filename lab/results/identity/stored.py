@@ -11,13 +11,13 @@ from yaml import YAMLError
 from lab.claims.judge import MALFORMED
 from lab.core.model import JSON, LabError, Stamp
 from lab.experiment import upgrade_path
-from lab.experiment.cases import HELPERS
-from lab.experiment.loading import make_empty_experiment
+from lab.experiment.cases import HELPERS, Case
+from lab.experiment.loading import make_empty_experiment, read_experiment
 from lab.experiment.model import Experiment
 from lab.experiment.schema import NodeSettings
 from lab.nodes.contract import NodeOptions
 from lab.results import recorded
-from lab.results.earlier import stamps as earlier
+from lab.results.earlier import stamps
 from lab.results.earlier.article_quota import QUOTA_INPUT, has_omitted_quota
 from lab.results.earlier.revisions import list_missed_changes, mark_changes
 from lab.results.identity import eviction_threshold, node_setup
@@ -61,7 +61,7 @@ def _identify_stamp(attempt: Attempt, stamp: Stamp, experiment: Experiment) -> I
     return replace(
         identity,
         stamp=mark_changes(identity.stamp, missed_changes),
-        settings=identity.settings or earlier.recover_settings(attempt, experiment),
+        settings=identity.settings or stamps.recover_settings(attempt, experiment),
         setup=node_setup.read(attempt),
         missed_changes=missed_changes,
         is_legacy=attempt.claim_digests is None,
@@ -97,15 +97,15 @@ def _identify_alone(attempt: Attempt, folder: Path, error: str) -> Identity:
 def _identify_with_files(attempt: Attempt, experiment: Experiment) -> Identity:
     experiment = _restore_path(attempt, experiment)
     current = _hash_today(attempt, experiment)
-    identity = _identify_stamp(attempt, earlier.complete_stamp(attempt, current, experiment), experiment)
+    identity = _identify_stamp(attempt, stamps.complete_stamp(attempt, current, experiment), experiment)
     manifests = {}
     for name, digest in current.items():
         if name.removeprefix("manifest/") in experiment.cases:
             manifests[name] = digest
-    stored = earlier.update_digests(identity.inputs.inputs, manifests, attempt, experiment)
+    stored = stamps.update_digests(identity.inputs.inputs, manifests, attempt, experiment)
     if has_omitted_quota(attempt, experiment):
         del stored[QUOTA_INPUT]
-    return replace(identity, inputs=Stamp(inputs=stored), is_edited=not earlier.has_digests(stored, manifests))
+    return replace(identity, inputs=Stamp(inputs=stored), is_edited=not stamps.has_digests(stored, manifests))
 
 
 def list_changes(attempt: Attempt, experiment: Experiment) -> tuple[str, ...]:
@@ -168,3 +168,15 @@ def _restore_path(attempt: Attempt, experiment: Experiment) -> Experiment:
     if not path:
         return experiment
     return upgrade_path.add_upgrade_steps(experiment, path)
+
+
+def read_unedited(attempt: Attempt, folder: Path) -> dict[str, Case]:
+    """Return the cases of the experiment in a folder that are known not to have changed since an attempt."""
+    try:
+        experiment = read_experiment(folder)
+    except INPUT_ERRORS:
+        return {}
+    if identify(attempt, experiment).experiment_error:
+        return {}
+    changes = list_changes(attempt, experiment)
+    return {name: case for name, case in experiment.cases.items() if f"manifest/{name}" not in changes}
