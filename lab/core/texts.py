@@ -1,8 +1,9 @@
-"""Reading of text files and standard input, with encoding detection."""
+"""Read text files and standard input."""
 
 from __future__ import annotations
 
 import base64
+import json
 import os
 import re
 import stat
@@ -26,14 +27,6 @@ class UnreadableText(UsageError):
 MAX_MIB = 1024
 """The file size limit. All pods of a very large cluster take a few hundred MiB as YAML."""
 
-# UTF-32 comes before UTF-16, whose byte order mark (BOM) is a prefix of UTF-32's.
-_BOMS = (
-    (b"\xef\xbb\xbf", "utf-8"),
-    (b"\xff\xfe\0\0", "utf-32-le"),
-    (b"\0\0\xfe\xff", "utf-32-be"),
-    (b"\xff\xfe", "utf-16-le"),
-    (b"\xfe\xff", "utf-16-be"),
-)
 _COMPRESSED = re.compile(
     rb"(?P<gzip>\x1f\x8b)|(?P<zip>PK\x03\x04)|(?P<bzip2>BZh\d1AY&SY)|(?P<xz>\xfd7zXZ)|(?P<zstd>\x28\xb5\x2f\xfd)"
 )
@@ -86,12 +79,7 @@ def decode_text(data: bytes, name: str) -> str:
     _check_size(len(data), name)
     if compression := _COMPRESSED.match(data):
         raise UnreadableText(name, f"compressed with {compression.lastgroup}; unpack it first")
-    for bom, encoding in _BOMS:
-        if data.startswith(bom):
-            text = data[len(bom) :].decode(encoding, errors="replace")
-            break
-    else:
-        text = _decode_without_bom(data)
+    text = data.decode(json.detect_encoding(data), errors="replace")
     if "\0" in text:
         line = text.count("\n", 0, text.index("\0")) + 1
         raise UnreadableText(name, f"not a text file: line {line} has a NUL character")
@@ -99,6 +87,16 @@ def decode_text(data: bytes, name: str) -> str:
         text = text.replace("\r\n", "\n").replace("\r", "\n")
     # Files concatenated with `cat` can contain more BOMs.
     return _EMBEDDED_BOM.sub("", text) if "\ufeff" in text else text
+
+
+def find_undecodable_line(data: bytes) -> int | None:
+    """Return the number of the first line in which :func:`decode_text` replaces a byte, if there is one."""
+    try:
+        data.decode(json.detect_encoding(data))
+    except UnicodeDecodeError as error:
+        before = error.object[: error.start].decode(json.detect_encoding(data), errors="replace")
+        return len(re.split(r"\r\n?|\n", before))
+    return None
 
 
 def format_file_name(path: str | Path) -> str:
@@ -122,17 +120,6 @@ def _read_stream(stream: BinaryIO | RawIOBase) -> bytes:
 def _check_size(size: int, name: str) -> None:
     if size > MAX_MIB << 20:
         raise UnreadableText(name, f"larger than {MAX_MIB} MiB; split it")
-
-
-def _decode_without_bom(data: bytes) -> str:
-    """Detect UTF-16 and UTF-32 by the NUL bytes in their ASCII characters, and fall back to UTF-8."""
-    if data.count(0) * 8 > len(data):
-        is_big_endian = data[::2].count(0) > data[1::2].count(0)
-        byte_order = "be" if is_big_endian else "le"
-        for encoding in (f"utf-32-{byte_order}", f"utf-16-{byte_order}"):
-            with suppress(UnicodeDecodeError):
-                return data.decode(encoding)
-    return data.decode("utf-8", errors="replace")
 
 
 def printable(text: str) -> str:
