@@ -16,6 +16,7 @@ from lab.cli.options.inputs import AllowUnjudgedOption, DownloadOption, make_dow
 from lab.cli.setup import get_cache_folder, set_verbose
 from lab.core.model import Cell, UsageError
 from lab.terminal import console
+from lab.tools import links
 from lab.tools.helm.values_files import open_values
 from lab.tools.reader.listing import Listing
 from lab.tools.reader.walk import InputSelection, require_namespace, require_paths
@@ -98,6 +99,7 @@ def check(
     exclusions = Exclusions(exclude or (), paths)
     servers = Servers(releases=releases, cache=get_cache_folder())
     with open_values(values or ()) as files:
+        links.allow(file.path for file in files)
         selection = InputSelection(
             listing=Listing(paths, exclusions),
             namespace=namespace,

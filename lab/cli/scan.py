@@ -12,9 +12,10 @@ from rich.text import Text
 
 from lab import __version__
 from lab.cli.options.inputs import DownloadOption, ExcludeOption, RenderOption, make_downloader
-from lab.core.model import EXIT_FALSIFIED, EXIT_OK, UsageError
+from lab.core.model import EXIT_FALSIFIED, EXIT_OK, EXIT_UNKNOWN, UsageError
 from lab.terminal import console
 from lab.terminal.console import JsonOption
+from lab.tools import links
 from lab.tools.admission.versions import explain_unchecked
 from lab.tools.reader.listing import Listing
 from lab.tools.reader.walk import InputReader, InputSelection
@@ -72,6 +73,7 @@ def scan(
       0  not affected
       1  affected or possibly affected
       2  unreadable or missing input
+      3  a chart in a directory was not scanned, or a program for rendering is missing
     """
     from lab.tools.scan import formats
     from lab.tools.scan.inputs import Scan
@@ -100,6 +102,7 @@ def scan(
     if all_namespaces:
         namespace = None
     exclusions = Exclusions(exclude or (), [*(paths or ()), *(helm or ())])
+    links.allow([*(helm or ()), *(values or ())])
     listing = Listing(paths or (), exclusions)
     selection = InputSelection(
         listing=listing, namespace=namespace, renders=render or download, downloader=make_downloader(download)
@@ -121,7 +124,7 @@ def scan(
     else:
         _print_text(report, details=details, has_lists=details or strict)
     exit_code = report.exit_code
-    if exit_code == EXIT_OK and strict and report.account.unevaluated:
+    if exit_code in (EXIT_OK, EXIT_UNKNOWN) and strict and report.account.unevaluated:
         exit_code = EXIT_FALSIFIED
     raise typer.Exit(exit_code)
 

@@ -1,4 +1,4 @@
-"""The rules by which earlier releases measured. :mod:`lab.results.earlier.old_rules` decides which apply to an attempt."""
+"""The rules by which earlier releases measured. :mod:`lab.results.earlier.old_rules` selects them."""
 
 from enum import StrEnum
 

@@ -12,6 +12,7 @@ By the second criterion, the table keeps both attempts with ``--reps 3``.
 
 from __future__ import annotations
 
+import time
 from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import cached_property
@@ -24,6 +25,8 @@ from lab.experiment.model import Experiment
 from lab.results.identity.compare import FLAG_BY_INPUT, Identity, IdentityDifference, compare
 from lab.results.identity.stored import compare_with_today, identify
 from lab.results.store import Attempt
+
+CLOCK_TOLERANCE_S = 60
 
 Facts = tuple[tuple[str, str], ...]
 Stored = TypeVar("Stored", bound=Attempt)
@@ -127,8 +130,12 @@ def _find_shared_flags(cells: Sequence[Sequence[Candidate[Stored]]]) -> list[Can
 
 
 def rank(attempt: Attempt) -> tuple[bool, float, int]:
-    """Return a sort key for stored measurements: the user's own before those that ship with the lab, newest first."""
-    return attempt.is_reference, -attempt.started_unix, -attempt.number
+    """Return a sort key for stored measurements: the user's own before those that ship with the lab, newest first.
+
+    A start in the future comes from a wrong clock. It counts as the oldest, or it would hide every new measurement.
+    """
+    started_unix = attempt.started_unix if attempt.started_unix <= time.time() + CLOCK_TOLERANCE_S else 0
+    return attempt.is_reference, -started_unix, -attempt.number
 
 
 def get_facts(attempt: Attempt) -> Facts:

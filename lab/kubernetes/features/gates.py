@@ -72,14 +72,19 @@ def select_known_gates(cell: Cell, component: str, list_known: ListKnown) -> dic
     return {name: enabled for name, enabled in gates.items() if name in list_known(component)}
 
 
-def check_gates_exist(cell: Cell, list_known: ListKnown) -> None:
-    """Raise UsageError, with a suggestion, for a feature gate that would reach no component."""
+def check_gates_exist(cell: Cell, list_known: ListKnown, find_earlier: Callable[[str], str] = lambda name: "") -> None:
+    """Raise UsageError, with a suggestion, for a feature gate that would reach no component.
+
+    ``find_earlier`` returns an earlier version that has a gate, if it knows one.
+    """
     for gate in cell.gates:
         components = [gate.component] if gate.component else GATED_COMPONENTS
         if any(gate.name in list_known(component) for component in components):
             continue
         if find_locked_value(gate.name, cell) is not None:
             raise UsageError(f"{cell.version} no longer has the feature gate {gate.name}, which was locked; remove it")
+        if earlier := find_earlier(gate.name):
+            raise UsageError(f"the feature gate {gate.name} of {earlier} was removed by {cell.version}; leave it out")
         known: set[str] = set()
         for component in components:
             known.update(list_known(component))

@@ -11,8 +11,8 @@ from msgspec import structs
 from lab.experiment.files import Parser
 from lab.experiment.model import Experiment, choose_command
 from lab.experiment.substitution.draft import Substitution
-from lab.experiment.substitution.real_rows import RETIRED_ROWS
-from lab.experiment.substitution.table import AFTER_DRY_RUN, API_ACCESS, BUSYBOX_ARGS
+from lab.experiment.substitution.real_rows import API_ACCESS, BUSYBOX_ARGS, RETIRED_ROWS
+from lab.experiment.substitution.table import AFTER_DRY_RUN
 from lab.results.earlier import manifests
 
 _ROWS_UP_TO_0_5 = (*RETIRED_ROWS, *(row for row in AFTER_DRY_RUN if row not in (API_ACCESS, BUSYBOX_ARGS)))

@@ -26,6 +26,7 @@ from lab.tools.check.verdict import CheckVerdict
 from lab.tools.check.wording import MAX_NAMED
 from lab.tools.unjudged.exclusions import Exclusions
 
+MAX_REASONS = 3
 MAX_STANDING = 6
 MAX_LINES = 33
 ABOUT_REMOVALS = (
@@ -109,7 +110,10 @@ def lay_out_changes(comparison: Comparison, *, names_all: bool = False, is_terse
     headings = {} if comparison.before else _ALONE
     failing = [entry for entry in comparison.entries if entry.is_worse]
     others = [entry for entry in comparison.entries if not entry.is_worse]
-    lines = lay_out(failing, Layout(is_brief=is_brief, names_all=True, headings=headings))
+    shown = _select_first_reasons(failing) if is_brief else failing
+    lines = lay_out(shown, Layout(is_brief=is_brief, names_all=True, headings=headings))
+    if hidden := len(failing) - len(shown):
+        lines.append(Line(f"These objects have {count(hidden, 'further reason')}; --verbose lists them.", 1))
     lines += lay_out(others, Layout(is_brief=is_brief, names_all=names_all, headings=headings))
     if not is_brief:
         return lines + lay_out(comparison.standing, Layout(is_brief=False, headings=_ON_BOTH))
@@ -118,6 +122,18 @@ def lay_out_changes(comparison: Comparison, *, names_all: bool = False, is_terse
             lines.append(Line(heading, is_heading=True, is_worse=entries[0].is_worse))
             lines += _list_standing(entries, 1 if is_terse else MAX_STANDING)
     return lines
+
+
+def _select_first_reasons(entries: Sequence[ChangeEntry]) -> list[ChangeEntry]:
+    """Return the entries that have one of the first reasons why an object is rejected, and all other entries."""
+    seen: Counter[object] = Counter()
+    selected = []
+    for entry in entries:
+        if entry.effect is not Effect.REJECTED or any(seen[member] < MAX_REASONS for member in entry.members):
+            selected.append(entry)
+        if entry.effect is Effect.REJECTED:
+            seen.update(list(entry.members))
+    return selected
 
 
 def _list_standing(entries: Sequence[ChangeEntry], most: int) -> Iterator[Line]:

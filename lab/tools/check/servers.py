@@ -36,20 +36,30 @@ class Servers:
     def find_kubectl(self, cells: Sequence[Cell]) -> str:
         """Return the kubectl of the newest version that can be had, or raise NodeError."""
         for cell in sorted(cells, key=lambda cell: rank_version(cell.version), reverse=True):
-            if binaries := self._fetch(cell):
+            if binaries := self._fetch(cell, cells):
                 return str(binaries["kubectl"])
         raise NodeError("no API server can be started; see the errors above")
 
-    def _fetch(self, cell: Cell) -> Binaries | None:
+    def _fetch(self, cell: Cell, cells: Sequence[Cell]) -> Binaries | None:
         """Return the binaries of a version, or None after a failure, which is reported once."""
         if cell not in self._binaries:
             self._binaries[cell] = None
             with _report_failure(cell):
                 binaries = self.releases.get_api_server(cell.version)
                 self.releases.get(ETCD, KNOWN["etcd"])
-                check_gates_exist(cell, make_gate_lister(binaries, cell, api_server.GATE_PROGRAMS))
+                list_known = make_gate_lister(binaries, cell, api_server.GATE_PROGRAMS)
+                check_gates_exist(cell, list_known, lambda name: self._find_earlier_gate(name, cell, cells))
                 self._binaries[cell] = binaries
         return self._binaries[cell]
+
+    def _find_earlier_gate(self, name: str, cell: Cell, cells: Sequence[Cell]) -> str:
+        """Return one of the earlier versions of the check whose API server has a feature gate."""
+        for other in cells:
+            if rank_version(other.version) < rank_version(cell.version):
+                binaries = self.releases.get_api_server(other.version)
+                if name in make_gate_lister(binaries, other, api_server.GATE_PROGRAMS)("apiserver"):
+                    return other.version
+        return ""
 
     def ask(self, cells: Sequence[Cell], source: InputParts) -> dict[Cell, Exchange]:
         """Return the answers of each version that has given them. Raise NodeError if none has."""
@@ -66,7 +76,7 @@ class Servers:
 
     def _ask_together(self, cells: Sequence[Cell], source: InputParts) -> dict[Cell, Exchange]:
         """Return each version's answers. Helm runs in this thread. A signal stops the servers, and so the others."""
-        available = list(filter(self._fetch, cells))
+        available = [cell for cell in cells if self._fetch(cell, cells)]
         exchanges = {}
         with ThreadPoolExecutor(len(cells)) as pool, ExitStack() as stack:
             servers = {}

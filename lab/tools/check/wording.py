@@ -32,6 +32,7 @@ WORDS = {
     Gap.TOOL_FAILED: Words("helm or Kustomize could not finish", remedy="repeat the check with free memory and disk."),
     Gap.NO_LONGER_RENDERS: Words("helm renders it only for an earlier version"),
     Gap.UNREADABLE: Words("the file cannot be read"),
+    Gap.LINK: Words("a link leads out of the input", remedy="if you trust its target, name that as an argument too."),
     Gap.TEMPLATE: Words("the file is a template", remedy="pass the rendered manifests:", command=f"COMMAND {_PIPE}"),
     Gap.NO_HEADER: Words("it lacks its apiVersion or kind", ("lacks its header", "lack their header")),
     Gap.BUILD_FAILED: Words("the kustomization could not be built"),

@@ -14,11 +14,12 @@ from functools import cached_property
 from pathlib import Path
 from typing import NamedTuple
 
-from lab.core.texts import UnreadableText, decode_text, format_file_name, read_text
+from lab.core.texts import UnreadableText, decode_text, format_file_name
 from lab.manifest.read import Item, read
 from lab.manifest.workloads import Object, list_mappings
 from lab.tools.helm.actions import ACTION, join_actions
 from lab.tools.helm.charts import CHART_FILE
+from lab.tools.links import find_leaving_link, read_text
 
 MAX_UNPACKED_MIB = 100
 """Helm's own limit for an archive."""
@@ -310,7 +311,7 @@ class Chart:
             return self._members.get(name, b"")
         path = Path(self.location.join(name).file)
         with suppress(OSError):
-            return path.read_bytes() if path.is_file() else b""
+            return path.read_bytes() if path.is_file() and not find_leaving_link(path) else b""
         return b""
 
     def _select_members(self, folder: str) -> dict[str, bytes] | None:

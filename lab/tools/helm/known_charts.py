@@ -6,6 +6,7 @@ import functools
 import os
 import re
 
+from lab.tools import links
 from lab.tools.helm.chart import Chart
 from lab.tools.helm.charts import DEFAULT_FILES, find_chart, name_in_chart
 
@@ -45,3 +46,15 @@ class Charts:
         if "templates" in name_in_chart(file, chart).split("/"):
             return True
         return os.path.basename(file) not in DEFAULT_FILES and self.is_part(file, chart)
+
+
+def find_link(folder: str) -> str | None:
+    """Return a link through which helm would leave the input, from a chart or from one of its local dependencies."""
+    if link := links.search_folder(folder):
+        return link
+    for chart, _ in Chart.open(folder).walk():
+        repositories = [] if chart.is_packed else [str(entry.get("repository")) for entry in chart.declared]
+        for path in (name.removeprefix("file://") for name in repositories if name.startswith("file://")):
+            if link := links.search_folder(os.path.join(chart.location.file, path)):
+                return link
+    return None

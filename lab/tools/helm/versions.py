@@ -8,9 +8,9 @@ from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
-from lab.core.texts import read_if_possible
 from lab.manifest.read import Item, RenderedText, read
 from lab.tools.helm.chart import Chart
+from lab.tools.links import read_if_possible
 
 Minors = tuple[int, ...]
 

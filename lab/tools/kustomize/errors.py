@@ -7,12 +7,12 @@ import os
 import re
 from pathlib import Path
 
-from lab.core.texts import read_if_possible
 from lab.tools.external import redaction
 from lab.tools.external.programs import shorten_paths
 from lab.tools.kustomize.identifiers import split_identifiers
 from lab.tools.kustomize.kustomizations import Kustomizations, find_file_name
 from lab.tools.kustomize.references import References
+from lab.tools.links import read_if_possible
 
 _KIND = r"\b[A-Z]\w+\.(?:v\d\w*|\[noVer\])\.(?:\[noGrp\]|[\w.-]+)"
 _OBJECT_ID = re.compile(rf"{_KIND}/(?:[\w.-]|\[no\w+\])+|\[{_KIND}(?: {_KIND})*\]")

@@ -12,10 +12,11 @@ from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from typing import Any, NamedTuple
 
-from lab.core.texts import read_if_possible
 from lab.manifest.read import Item, format_argument, identify_file, read
 from lab.manifest.workloads import Object, get_mapping, list_mappings
+from lab.tools import links
 from lab.tools.fragments import walk_mappings
+from lab.tools.links import read_if_possible
 
 NAMES = ("kustomization.yaml", "kustomization.yml", "Kustomization")
 REMOTE_BASE = re.compile(
@@ -100,7 +101,7 @@ class Kustomization:
 
     def _resolve(self, path: object) -> str:
         name = str(path).replace("\0", "")
-        resolved = os.path.realpath(os.path.join(self._folder, name))
+        resolved = links.resolve(os.path.join(self._folder, name))
         is_inside = resolved.startswith(os.path.join(self._folder, ""))
         if os.path.isfile(resolved) and not is_inside:
             self.flags.add("--load-restrictor=LoadRestrictionsNone")

@@ -22,6 +22,7 @@ import yaml
 
 from lab.core.signals import scratch_directory
 from lab.core.texts import format_file_name
+from lab.tools import links
 from lab.tools.external import programs
 from lab.tools.external.programs import Access, Fault, ToolFailure, ToolResult
 from lab.tools.helm.dependencies import ChartDownloader
@@ -102,7 +103,9 @@ class Kustomize:
         references = job.references
         if all(map(self.may_read, references.files)):
             job.flags.append("--load-restrictor=LoadRestrictionsNone")
-        if self.downloader and (references.remotes or references.charts):
+        if references.leaving_link:
+            job.result = ToolResult(error=links.describe(references.leaving_link))
+        elif self.downloader and (references.remotes or references.charts):
             job.copy(scratch, self.downloader)
         elif references.obstacles:
             job.result = ToolResult(error=programs.shorten_paths(references.obstacles[0]))
@@ -175,7 +178,9 @@ class _Job:
             fault = None
         documents = list(self._split(output))
         failure = None if documents else Unjudged(Gap.EMPTY, self.folder, KUSTOMIZATION, "kubectl rendered no object")
-        if error:
+        if references.leaving_link:
+            failure = Unjudged(Gap.LINK, self.folder, KUSTOMIZATION, error)
+        elif error:
             gap = Gap.REMOTE_BASE if (references.remotes or references.charts) and not self.mirror else Gap.BUILD_FAILED
             error = explain_error(error, self.folder, references, has_downloads=bool(self.mirror))
             failure = Unjudged(fault.gap if fault else gap, self.folder, KUSTOMIZATION, error)

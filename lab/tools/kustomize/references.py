@@ -14,12 +14,14 @@ from typing import NamedTuple
 
 import yaml
 
-from lab.core.texts import UnreadableText, read_text
+from lab.core.texts import UnreadableText
 from lab.manifest.read import Item, read
 from lab.manifest.workloads import Object, get_mapping, list_mappings
 from lab.manifest.yaml_values import read_values
+from lab.tools import links
 from lab.tools.external.redaction import hide_credentials
 from lab.tools.kustomize.kustomizations import NAMES, REMOTE_BASE
+from lab.tools.links import read_text
 
 _URL = re.compile(r"\s*https?:", re.IGNORECASE)
 _BASE_KEYS = ("resources", "bases", "components")
@@ -68,6 +70,8 @@ class References:
         """The directory and the text of each entry that names no file. An inline patch is among them."""
         self.links: dict[str, str] = {}
         """The target of each path that leads through a symbolic link."""
+        self.leaving_link: str | None = None
+        """One of those that leads out of the input. Nothing is read through it."""
         self._pending = [(os.path.realpath(root), False)]
         visited = set()
         while self._pending:
@@ -128,6 +132,8 @@ class References:
             charts.append(dict(obj))
         for chart in charts:
             self.charts.append(InflatedChart(folder, {**get_mapping(obj, "helmGlobals"), **chart}))
+            home = os.path.join(folder, str(self.charts[-1].settings.get("chartHome") or "charts"))
+            self.leaving_link = self.leaving_link or links.search_folder(home)
             names = [chart.get("valuesFile"), chart.get("values")]
             if isinstance(further := chart.get("additionalValuesFiles"), list):
                 names += further
@@ -137,6 +143,9 @@ class References:
     def _resolve(self, folder: str, name: str) -> str:
         """Return the path of a name. As in Kustomize, ``..`` is resolved before links."""
         path = os.path.normpath(os.path.join(folder, name.replace("\0", "")))
+        if link := links.find_leaving_link(path):
+            self.leaving_link = link
+            return ""
         target = os.path.realpath(path)
         if target != path:
             self.links[path] = target
@@ -148,6 +157,9 @@ class References:
 
     def _read_scalars(self, file: str, folder: str) -> list[tuple[str, str]]:
         if not os.path.exists(file):
+            return []
+        if link := links.find_leaving_link(file):
+            self.leaving_link = link
             return []
         if not os.path.isfile(file):
             self.obstacles.append(f"{file} is not a regular file")

@@ -77,6 +77,10 @@ class PodFinder:
             for unit in self.rendering.units:
                 self.scopes.add_unit(unit.root, unit.workload_files, is_chart=unit.is_chart)
         self.recorder = Recorder(subcommand, reader, self.rendering, self.scopes, self.account)
+        if self.rendering and subcommand != "scan":
+            self.account.other_values = [
+                file for file in self.rendering.other_values if not self.exclusions.exclude(file)
+            ]
         self._broken_templates: set[tuple[str, Gap]] = set()
         self._count = 0
         self._reached: set[str] = set()

@@ -5,12 +5,12 @@ from __future__ import annotations
 import os
 import re
 
-from lab.core.texts import read_if_possible
 from lab.manifest.read import MANIFEST_SUFFIXES
 from lab.tools.fragments import has_sign_of_pods
 from lab.tools.helm.chart import Chart
 from lab.tools.helm.charts import CHART_FILE, DEFAULT_FILES, name_in_chart
 from lab.tools.helm.known_charts import Charts
+from lab.tools.links import read_if_possible
 from lab.tools.reader.listing import ListedFile
 from lab.tools.reader.objects import has_object
 

@@ -9,7 +9,7 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from lab.core.model import UsageError
-from lab.core.texts import format_file_name, read_if_possible
+from lab.core.texts import format_file_name
 from lab.manifest.read import identify_file
 from lab.tools.external.programs import ToolFailure, ToolResult
 from lab.tools.helm.chart import Chart
@@ -17,6 +17,7 @@ from lab.tools.helm.charts import CHART_FILE, name_in_chart
 from lab.tools.helm.dependencies import ChartDownloader
 from lab.tools.helm.known_charts import Charts
 from lab.tools.helm.values_files import ValuesFile
+from lab.tools.links import read_if_possible
 from lab.tools.reader.chart_files import find_innermost_chart, is_replaced_by_chart
 from lab.tools.reader.fits import rate_fits
 from lab.tools.reader.listing import ListedFile, Listing
@@ -135,11 +136,12 @@ class ChartFinder:
         found.gaps = [part for part in found.gaps if part.file not in used]
 
     def _open(self, folders: Sequence[str]) -> dict[str, Chart]:
-        """Return the charts in some directories, without libraries and excluded ones."""
+        """Return the charts in some directories, without libraries, excluded ones and those with a leaving link."""
         charts = {}
         for folder in folders:
             chart = self.known.open(folder)
-            if not (chart.is_library or self.listing.exclusions.exclude(os.path.join(folder, CHART_FILE))):
+            is_excluded = self.listing.exclusions.exclude(os.path.join(folder, CHART_FILE))
+            if not (chart.is_library or is_excluded or self.listing.find_link(folder)):
                 charts[folder] = chart
         return charts
 

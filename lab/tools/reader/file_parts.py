@@ -8,11 +8,11 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 
 from lab.core.model import UsageError
-from lab.core.texts import read_if_possible
 from lab.manifest.read import identify_file
 from lab.tools import fragments
 from lab.tools.gitops.helmfiles import HELMFILE, is_helmfile
 from lab.tools.kustomize.kustomizations import NAMES, Kustomizations
+from lab.tools.links import read_if_possible
 from lab.tools.reader.build_parts import Builds
 from lab.tools.reader.chart_files import is_plain_workload
 from lab.tools.reader.charts import ChartInput

@@ -9,8 +9,8 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Iterator, Mapping
 
-from lab.core.texts import read_if_possible
 from lab.tools.helm.chart import Chart, parse_mapping
+from lab.tools.links import read_if_possible
 from lab.tools.reader.parts import Fit
 from lab.tools.reader.values import list_passed_keys
 

@@ -5,15 +5,20 @@ from __future__ import annotations
 import copy
 import os
 from collections.abc import Sequence
+from functools import cache
 from pathlib import Path
 from typing import NamedTuple
 
-from lab.core.texts import format_file_name, is_binary, read_if_possible, read_text
+from lab.core.texts import format_file_name, is_binary
 from lab.manifest.read import MANIFEST_SUFFIXES, find_files, identify_file
+from lab.tools import links
 from lab.tools.fragments import has_sign_of_pods, is_documentation, is_test
+from lab.tools.helm.charts import CHART_FILE, find_chart
+from lab.tools.helm.known_charts import find_link
 from lab.tools.kustomize.kustomizations import NAMES
+from lab.tools.links import read_if_possible, read_text
 from lab.tools.unjudged.exclusions import Exclusions
-from lab.tools.unjudged.gaps import Gap, Unjudged
+from lab.tools.unjudged.gaps import CHART, Gap, Unjudged
 
 ANY_SUFFIX = ("",)
 ARCHIVES = (".tgz", ".tar", ".zip", ".gz", ".bz2", ".xz", ".zst")
@@ -29,7 +34,7 @@ class ListedFile(NamedTuple):
 
 
 class Listing:
-    """The distinct files of some paths by their identity, and the directories that were not entered or not readable."""
+    """The distinct files of some paths by their identity, and what was not entered or not read."""
 
     def __init__(self, paths: Sequence[str] = (), exclusions: Exclusions | None = None) -> None:
         self.paths = paths
@@ -38,6 +43,9 @@ class Listing:
         self.files: dict[object, ListedFile] = {}
         self.unentered: list[str] = []
         self.unreadable: list[Unjudged] = []
+        links.allow(paths)
+        self._find_chart = cache(find_chart)
+        self.find_link = cache(find_link)
         for path in paths:
             if os.path.isdir(path):
                 for file in find_files(path, self._add_error, ANY_SUFFIX, on_skip=self._add_unentered):
@@ -78,11 +86,31 @@ class Listing:
         return os.path.join(os.path.realpath(file), "").startswith(tuple(arguments))
 
     def _add_unentered(self, folder: str) -> None:
-        if not is_tool_directory(folder) and not self.exclusions.exclude(folder, is_directory=True):
+        if is_tool_directory(folder) or self.exclusions.exclude(folder, is_directory=True):
+            return
+        if not self._refuse(folder, Gap.NOT_ENTERED, "folder"):
             self.unentered.append(folder)
+
+    def _refuse(self, path: str, gap: Gap, noun: str) -> bool:
+        """Return whether a link leaves the input from a path or from its chart, and record that."""
+        chart = self._find_chart(os.path.dirname(path))
+        if chart and (link := self.find_link(chart)):
+            if self.exclusions.exclude(os.path.join(chart, CHART_FILE)):
+                return True
+            path, gap, noun = chart, Gap.LINK, CHART
+        elif not (link := links.find_leaving_link(path)):
+            return False
+        entry = Unjudged(gap, format_file_name(os.path.normpath(path)), noun, links.describe(link))
+        if entry not in self.unreadable:
+            self.unreadable.append(entry)
+        return True
 
     def _add(self, file: str, *, named: bool) -> None:
         if self.exclusions.exclude(file):
+            return
+        # Most files with another name, such as a licence, have no object.
+        gap = Gap.LINK if is_manifest(file) else Gap.NOT_ENTERED
+        if file != "-" and self._refuse(file, gap, "file") and not named:
             return
         key = identify_file(file)
         first, was_named = self.files.get(key, (file, False))
@@ -105,7 +133,7 @@ def is_manifest(file: str) -> bool:
 
 def is_text_file(path: str) -> bool:
     """Return whether a path is a regular file that is not binary."""
-    return os.path.isfile(path) and not is_binary(path)
+    return os.path.isfile(path) and not links.find_leaving_link(path) and not is_binary(path)
 
 
 def is_tool_directory(folder: str) -> bool:

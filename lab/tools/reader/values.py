@@ -22,12 +22,12 @@ import re
 from collections.abc import Iterable
 from pathlib import Path
 
-from lab.core.texts import read_if_possible
 from lab.manifest.read import MANIFEST_SUFFIXES, identify_file
 from lab.tools.fragments import is_chart_test
 from lab.tools.gitops.helmfiles import has_helmfile_name
 from lab.tools.helm.chart import Chart, parse_mapping
 from lab.tools.helm.charts import CHART_FILE, DEFAULT_FILES, name_in_chart
+from lab.tools.links import read_if_possible
 from lab.tools.reader.listing import Listing, is_tool_directory
 from lab.tools.reader.objects import has_top_level_object
 from lab.tools.unjudged.gaps import Gap

@@ -10,12 +10,13 @@ from functools import cache, cached_property
 from typing import TYPE_CHECKING, NamedTuple
 
 from lab.core.model import UsageError
-from lab.core.texts import UnreadableText, format_file_name, read_if_possible
+from lab.core.texts import UnreadableText, format_file_name
 from lab.manifest.read import SUFFIXES, Item, Problem, find_files, is_special_file, read
 from lab.manifest.workloads import ObjectKeys
 from lab.tools.fragments import has_sign_of_pods
 from lab.tools.helm.known_charts import Charts
 from lab.tools.kustomize.kustomizations import NAMES, Kustomizations
+from lab.tools.links import read_if_possible
 from lab.tools.reader.chart_files import is_replaced_by_chart
 from lab.tools.reader.listing import ANY_SUFFIX, ARCHIVES, ListedFile, Listing, is_text_file
 from lab.tools.unjudged.gaps import Gap, Unjudged

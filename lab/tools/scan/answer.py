@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 
 from lab.core.formatting import count
-from lab.core.model import EXIT_FALSIFIED, EXIT_OK, EXIT_USAGE, JSON
+from lab.core.model import EXIT_FALSIFIED, EXIT_OK, EXIT_UNKNOWN, EXIT_USAGE, JSON
 from lab.core.texts import format_file_name, printable
 from lab.rules.cgroups import BEST_EFFORT
 from lab.tools.admission.versions import LAST_CHECKED, explain_unchecked, list_unchecked
@@ -137,7 +137,9 @@ class Report:
     cured: bool = False
     flags: tuple[str, ...] = ()
     default_charts: int = 0
-    """The number of charts that were rendered with their default values."""
+    """The number of charts that were rendered with only their default values."""
+    has_unseen_chart: bool = False
+    """Whether a directory of the input has a chart that was neither rendered nor scanned with ``--templates``."""
 
     @property
     def minors(self) -> list[int]:
@@ -162,14 +164,17 @@ class Report:
     @property
     def found_nothing(self) -> bool:
         """Whether there was nothing to read: no file, an empty cluster, or no object in the namespace."""
-        return not (self.objects or self.diagnoses) and (not self.files or bool(self.other_namespaces))
+        is_empty = not (self.objects or self.diagnoses or self.account.select(Gap.LINK))
+        return is_empty and (not self.files or bool(self.other_namespaces))
 
     @property
     def exit_code(self) -> int:
-        """2 for unreadable or missing input, 1 if anything is or may be affected, otherwise 0."""
+        """2 for unreadable or missing input, 1 if anything is or may be affected, 3 if that is unknown, or 0."""
         if self.account.has_errors or self.found_nothing:
             return EXIT_USAGE
-        return EXIT_FALSIFIED if self.hits else EXIT_OK
+        if self.hits:
+            return EXIT_FALSIFIED
+        return EXIT_UNKNOWN if self.has_unseen_chart or self.account.select(Gap.TOOL_MISSING) else EXIT_OK
 
     def group_by_cause(self, diagnoses: Sequence[ScanDiagnosis]) -> list[Culprit]:
         """Group diagnoses by cause, largest group first."""
@@ -278,7 +283,7 @@ class Report:
         return shlex.join(["kubectl", *self.flags, *args])
 
     def as_json(self) -> JSON:
-        """Return the output of ``-o json``. ``findings`` and ``possible`` are legacy keys."""
+        """Return the output of ``-o json``."""
         possible = sum(diagnosis.affected is None for diagnosis in self.diagnoses)
         return {
             "answer": self.format_headline(),

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from lab.core.model import UsageError
@@ -23,6 +24,7 @@ from lab.manifest.read import (
 from lab.manifest.workloads import ContextObject, Workload, get_mapping, get_namespace, is_built_in
 from lab.rules.validation import find_field_errors
 from lab.tools.fragments import EMBEDDED, RELEVANT
+from lab.tools.helm.charts import CHART_FILE
 from lab.tools.pods.finder import PodFinder
 from lab.tools.pods.origins import HELM
 from lab.tools.pods.recorder import describe_problem
@@ -49,6 +51,7 @@ class Scan:
     """Accumulates the diagnoses of several inputs, starting with files, directories and standard input."""
 
     def __init__(self, reader: InputReader, *, templates: bool = False, version: str | None = None) -> None:
+        self._reader = reader
         self._selection = reader.selection
         self.namespace = namespace = reader.selection.namespace
         minor = None if version is None else parse_minor(version)
@@ -190,8 +193,10 @@ class Scan:
         if self._finder.rendering or self._named:
             # A scan that renders nothing imports none of the code for that.
             from lab.tools.scan.rendered import RenderedFindings
+            from lab.tools.scan.values_files import scan_values_files
 
-            RenderedFindings(self._finder, self.report, self._named).complete(self._plain)
+            scans = scan_values_files(self._reader, self._minors) if self._finder.rendering else []
+            RenderedFindings(self._finder, self.report, self._named).complete(self._plain, scans)
         if is_final:
             self.report.diagnoses = [
                 mark_possible_if_unapplied(entry, self._finder, self.report.minor) for entry in self.report.diagnoses
@@ -203,7 +208,19 @@ class Scan:
                 self._finder.place(*place)
             self._finder.skip_context()
         self.report.account.discard(lambda entry: not self._may_hide_findings(entry))
+        self.report.has_unseen_chart = any(map(self._is_unseen_chart, self.report.account.unevaluated))
         return self.report
+
+    def _is_unseen_chart(self, entry: Unjudged) -> bool:
+        """A hook passes single files of a chart, which do not ask about the whole of it."""
+        if entry.noun != CHART or not (
+            entry.gap is Gap.LINK or (entry.gap is Gap.NOT_RENDERED and not self._templates)
+        ):
+            return False
+        folders = filter(os.path.isdir, self._finder.listing.paths)
+        chart = Path(entry.file).resolve()
+        is_named = any(chart.is_relative_to(Path(folder).resolve()) for folder in folders)
+        return is_named and not self._finder.exclusions.exclude(os.path.join(entry.file, CHART_FILE))
 
     def _may_hide_findings(self, entry: Unjudged) -> bool:
         """Return whether input that the finder did not evaluate matters to a scan."""

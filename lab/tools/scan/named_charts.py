@@ -12,12 +12,14 @@ from pathlib import Path
 from lab.core.model import UsageError
 from lab.core.signals import scratch_directory
 from lab.manifest.read import format_argument
+from lab.tools import links
 from lab.tools.external import programs
 from lab.tools.external.programs import Access, Fault, ToolResult
 from lab.tools.helm import versions as helm
 from lab.tools.helm.chart import Chart, Location
 from lab.tools.helm.chart_output import ChartOutput
 from lab.tools.helm.errors import explain_error
+from lab.tools.helm.known_charts import find_link
 from lab.tools.helm.template import TemplateCall, run_templates
 from lab.tools.helm.values_files import ValuesFile
 from lab.tools.reader.charts import download_dependencies
@@ -33,6 +35,8 @@ class NamedChart:
     def __init__(self, name: str, values: Sequence[ValuesFile], minors: helm.Minors, selection: InputSelection) -> None:
         self.has_values = bool(values)
         self.name = name
+        if os.path.isdir(name) and (link := find_link(name)):
+            raise UsageError(f"--helm {name}: {links.describe(link)}; if you trust its target, name that too")
         local = Chart.open(name) if os.path.exists(name) else None
         if local and (failure := download_dependencies(local, selection.downloader)):
             raise UsageError(f"helm cannot render {name}: {failure.error}")

@@ -144,7 +144,7 @@ class OtherValues:
                 has_block = has_block or "resources" in workload.spec
                 if namespace and get_namespace(workload.item.value) not in (None, namespace):
                     continue
-                if finding := _diagnose(workload):
+                if finding := diagnose_if_suspect(workload):
                     findings[_Identity(source, finding.kind, finding.name)] = finding
         self._readings[source, text] = _Reading(findings, is_complete, has_block)
         return self._readings[source, text]
@@ -201,15 +201,11 @@ class OtherValues:
         return finding is not None and finding.affected == self._found[identity][1].affected
 
     def _describe(self, identity: _Identity, finding: ScanDiagnosis, settings: Settings) -> ScanDiagnosis:
-        location = self._sources[identity.source].location
         note = f"helm renders it with --set {shlex.quote(','.join(settings))}"
         if not finding.affected:
             note += ", and any request then makes it affected"
             finding = mark_possible(finding, note, None)
-        finding = replace(finding, file=location.name, line=None, member=location.member, template=identity.source)
-        finding = locate_in_chart(finding, self.defaults)
-        if finding.sources:
-            finding = replace(finding, **finding.sources[0]._asdict())
+        finding = place_finding(finding, self._sources[identity.source], self.defaults)
         return replace(finding, affected=None, note=self._add_advice(note))
 
     def _check_lines(
@@ -263,7 +259,15 @@ def _list_retries(settings: Settings, error: str) -> list[Settings]:
     return [settings[:middle], settings[middle:]]
 
 
-def _diagnose(workload: Workload) -> ScanDiagnosis | None:
+def place_finding(finding: ScanDiagnosis, template: Template, output: ChartOutput) -> ScanDiagnosis:
+    """Return a finding in helm's output with the line of the template that has caused it, if that is known."""
+    location = template.location
+    finding = replace(finding, file=location.name, line=None, member=location.member, template=template.source)
+    finding = locate_in_chart(finding, output)
+    return replace(finding, **finding.sources[0]._asdict()) if finding.sources else finding
+
+
+def diagnose_if_suspect(workload: Workload) -> ScanDiagnosis | None:
     """Return a diagnosis if the pod is affected, or would be with a request. The API server rejects an invalid one."""
     with suppress(ParseError):
         diagnosis = diagnose(workload)

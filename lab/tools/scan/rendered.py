@@ -20,6 +20,8 @@ from lab.tools.scan.diagnosis import TEMPLATE, ScanDiagnosis, adjust_to_cluster
 from lab.tools.scan.named_charts import NamedChart
 from lab.tools.scan.other_values import OtherValues, try_all
 from lab.tools.scan.templates import diagnose_chart, locate_in_chart
+from lab.tools.scan.unapplied import is_finding
+from lab.tools.scan.values_files import ValuesScan
 from lab.tools.unjudged.gaps import Gap, Unjudged
 
 
@@ -31,18 +33,33 @@ class RenderedFindings:
         self._report = report
         self._named = named
 
-    def complete(self, plain: Sequence[ScanDiagnosis]) -> None:
+    def complete(self, plain: Sequence[ScanDiagnosis], scans: Sequence[ValuesScan]) -> None:
         """Locate the findings, and add the possible ones. ``plain`` is what a scan without rendering finds."""
         self._locate_named_findings()
         self._keep_plain_findings(plain)
         charts = dict(self._finder.rendering.charts) if self._finder.rendering else {}
         charts |= {named.name: named.output for named in self._named.values() if not named.has_values}
-        self._report.default_charts = len(charts)
+        self._report.default_charts = len(charts.keys() - {scan.folder for scan in scans})
         reached = self._try_other_values()
+        self._add_findings([finding for scan in scans for finding in scan.findings])
+        used = {scan.file for scan in scans}
         for name, output in charts.items():
             for folder, chart in list_unpacked_charts(name, output.chart).items():
                 self._add_unused_values(folder, chart)
+        self._report.account.discard(
+            lambda entry: entry.gap in (Gap.VALUES_UNUSED, Gap.TEMPLATE) and entry.file in used
+        )
         self._report.account.discard(lambda entry: entry.gap is Gap.DISABLED and (entry.file, entry.title) in reached)
+
+    def _add_findings(self, findings: Sequence[ScanDiagnosis]) -> None:
+        """Add the findings of values files, in place of weaker diagnoses of the same pod or the same line."""
+        report = self._report
+        for finding in findings:
+            finding = adjust_to_cluster(finding, report.minor)
+            same = [entry for entry in report.diagnoses if _is_about_same(entry, finding)]
+            if all(_rate_certainty(entry) < _rate_certainty(finding) for entry in same):
+                report.diagnoses = [*(entry for entry in report.diagnoses if entry not in same), finding]
+                report.specs += not any(entry.template and not entry.note for entry in same)
 
     def _add_unused_values(self, name: str, chart: Chart) -> None:
         """Record the values files of a chart that are in it or in the input, unless they have an entry."""
@@ -116,6 +133,22 @@ class RenderedFindings:
                 self._report.account.add(entry)
             elif entry.location not in decided:
                 kept.append(adjust_to_cluster(entry, self._report.minor))
+
+
+def _is_about_same(entry: ScanDiagnosis, finding: ScanDiagnosis) -> bool:
+    if entry.reason == TEMPLATE:
+        return entry.location in finding.sources
+    is_same_place = entry.file == finding.file or (bool(entry.sources) and entry.sources == finding.sources)
+    return is_same_place and (entry.template, entry.kind, entry.name) == (finding.template, finding.kind, finding.name)
+
+
+def _rate_certainty(diagnosis: ScanDiagnosis) -> int:
+    """Return 0 for no finding, 1 for a suspicious line, 2 for a possible finding and 3 for a certain one."""
+    if not is_finding(diagnosis):
+        return 0
+    if diagnosis.reason == TEMPLATE:
+        return 1
+    return 2 if diagnosis.affected is None or diagnosis.depends else 3
 
 
 def _is_decided(diagnosis: ScanDiagnosis) -> bool:

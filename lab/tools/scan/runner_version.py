@@ -9,10 +9,11 @@ from typing import Any
 
 import yaml
 
-from lab.core.texts import UnreadableText, read_text
+from lab.core.texts import UnreadableText
 from lab.manifest.workloads import list_mappings
 from lab.manifest.yaml_values import load_limited
 from lab.tools.fragments import walk_mappings
+from lab.tools.links import read_text
 
 _IMAGE = re.compile(r"gitlab-runner:(?:[^\s\"']*?v)?(\d+\.\d+\.\d+)", re.ASCII)
 """Without a `v`, a version must start the tag: in `alpine3.21.0` it is not the runner's."""

@@ -18,6 +18,8 @@ class InputAccount:
 
     excluded: Collection[str] = ()
     entries: dict[Unjudged, None] = field(default_factory=dict)
+    other_values: Collection[str] = ()
+    """The values files of the charts that were rendered with their defaults."""
 
     def add(self, entry: Unjudged) -> None:
         """Record an entry, once."""

@@ -24,6 +24,8 @@ class Gap(enum.Enum):
     """Helm renders it for an earlier version, so the upgrade does this harm."""
 
     UNREADABLE = enum.auto()
+    LINK = enum.auto()
+    """It is, or has, a symbolic link that leads out of the input."""
     TEMPLATE = enum.auto()
     NO_HEADER = enum.auto()
     BUILD_FAILED = enum.auto()
@@ -81,7 +83,7 @@ _ALWAYS_FAILING = frozenset({Gap.TOOL_MISSING, Gap.TOOL_FAILED, Gap.NO_VERDICT, 
 _FAILING = frozenset(
     {
         Gap.UNREADABLE, Gap.TEMPLATE, Gap.NO_HEADER, Gap.BUILD_FAILED, Gap.CHART_FAILED, Gap.REMOTE_BASE,
-        Gap.REMOTE_DEPENDENCY, Gap.NOT_RENDERED, Gap.NOT_VALIDATED,
+        Gap.REMOTE_DEPENDENCY, Gap.NOT_RENDERED, Gap.NOT_VALIDATED, Gap.LINK,
     }
 )  # fmt: skip
 

@@ -33,6 +33,9 @@ _HEADINGS: dict[Gap | str, Heading] = {
     KUSTOMIZATION: Heading(
         KUSTOMIZATION, "Kustomize patches, charts and resources outside the input must be built", _DETAILS
     ),
+    Gap.LINK: Heading(
+        "link", "Links that lead out of the input are not followed", "if you trust its target, name that too"
+    ),
     Gap.COMPONENT: Heading(
         "unused component", "No kustomization in the input includes these components", "include each in a kustomization"
     ),
@@ -98,7 +101,8 @@ INSTALLATIONS = {
 
 def get_heading(entry: Unjudged) -> Heading:
     """Return the heading under which an entry is listed."""
-    return _HEADINGS.get(entry.noun) or _HEADINGS[entry.gap]
+    by_noun = None if entry.gap is Gap.LINK else _HEADINGS.get(entry.noun)
+    return by_noun or _HEADINGS[entry.gap]
 
 
 def format_entry(entry: Unjudged) -> str:
@@ -130,6 +134,9 @@ def describe_unevaluated(entry: Unjudged) -> JSON:
 def format_omissions(account: InputAccount) -> str:
     """Return sentences that count what is left out on purpose; empty if nothing is."""
     sentences = []
+    if files := sorted(account.other_values):
+        more = f" and {len(files) - FEW} more" if len(files) > FEW else ""
+        sentences.append(printable(f"The pods have the default values, not those of {', '.join(files[:FEW])}{more}."))
     if account.excluded:
         sentences.append(f"Excluded: {count(len(account.excluded), 'path')}.")
     skipped = {"test file": account.list_files(Gap.TEST), "unparsable file": account.list_files(Gap.NO_OBJECT)}
@@ -142,6 +149,8 @@ def format_remedies(entries: Iterable[Unjudged]) -> Iterator[str]:
     """Yield a line for each reason, with the number of its entries and what to do about them."""
     for reason, members in _group_by_reason(entries):
         remedies = dict.fromkeys(map(format_remedy, members))
+        if members[0].gap is Gap.LINK:
+            remedies = dict.fromkeys([printable(members[0].error), *remedies])
         yield f"{count(len(members), reason.noun)}: {'; '.join(remedies)}"
 
 

@@ -1,0 +1,106 @@
+"""Read the files of an input, but never through a symbolic link that leaves it.
+
+A job in CI runs on other people's branches, and a report can quote what was read. So a link may lead only to a place in
+its own Git work tree, or into a path on the command line. It may never lead into ``.git``, where CI keeps its token.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterable, Iterator
+from contextlib import suppress
+from pathlib import Path
+
+from lab.core import texts
+from lab.core.texts import UnreadableText, format_file_name
+
+_GIT = ".git"
+_named_paths: set[Path] = set()
+"""The real paths that the command line names. A process runs one command."""
+_named_links: set[Path] = set()
+"""The links on the way to them."""
+
+
+def allow(paths: Iterable[str]) -> None:
+    """Record paths that the user has named, or that the lab has written. They are read wherever they lead."""
+    for path in paths:
+        if path != "-":
+            _named_paths.add(Path(os.path.realpath(path)))
+            _named_links.update(_list_links(path))
+
+
+def find_leaving_link(path: str | Path) -> str | None:
+    """Return the link through which a path leaves the input, if there is one."""
+    for link in _list_links(path):
+        if link not in _named_links and not all(_may_reach(link, os.path.realpath(end)) for end in (link, path)):
+            return _name_briefly(link)
+    return None
+
+
+def search_folder(folder: str) -> str | None:
+    """Return a link that leaves the input from anywhere in a directory, following the other links as helm does."""
+    if link := find_leaving_link(folder):
+        return link
+    visited = set()
+    for directory, folders, files in os.walk(folder, followlinks=True):
+        if os.path.realpath(directory) in visited:
+            folders.clear()
+            continue
+        visited.add(os.path.realpath(directory))
+        for name in sorted([*folders, *files]):
+            path = os.path.join(directory, name)
+            if (os.path.islink(path) or _is_git(name)) and (link := find_leaving_link(path)):
+                return link
+        folders[:] = [name for name in folders if not _is_git(name)]
+    return None
+
+
+def describe(link: str) -> str:
+    """Return the reason why something is not read."""
+    return f"the link {format_file_name(link)} leads out of the input"
+
+
+def resolve(path: str) -> str:
+    """Return the real path. One that leaves the input keeps its link, so that it is still refused."""
+    return path if find_leaving_link(path) else os.path.realpath(path)
+
+
+def read_text(path: str | Path) -> str:
+    """Read a file, or standard input for ``"-"``. Raise UnreadableText on failure."""
+    if link := find_leaving_link(path):
+        raise UnreadableText(format_file_name(path), describe(link))
+    return texts.read_text(path)
+
+
+def read_if_possible(path: str) -> str:
+    """Return the text of a regular file, or nothing if it has none."""
+    return "" if find_leaving_link(path) else texts.read_if_possible(path)
+
+
+def _list_links(path: str | Path) -> Iterator[Path]:
+    """Yield each link among the parts of a path, with the real path of its directory."""
+    current = os.getcwd()
+    for part in Path(path).parts:
+        current = os.path.normpath(os.path.join(current, part))
+        if os.path.islink(current):
+            yield Path(current)
+            current = os.path.realpath(current)
+
+
+def _may_reach(link: Path, target: str) -> bool:
+    work_trees = [folder for folder in link.parents if (folder / _GIT).exists()]
+    for root in (*work_trees[:1], *_named_paths):
+        if Path(target).is_relative_to(root) and not any(map(_is_git, Path(target).relative_to(root).parts)):
+            return True
+    return False
+
+
+def _is_git(name: str) -> bool:
+    """Some file systems ignore the case."""
+    return name.casefold() == _GIT
+
+
+def _name_briefly(link: Path) -> str:
+    with suppress(ValueError):
+        return str(link.relative_to(os.getcwd()))
+    return str(link)
