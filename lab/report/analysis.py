@@ -21,7 +21,8 @@ from lab.experiment.model import Experiment
 from lab.report import article_block
 from lab.report import article_claims as article
 from lab.report.article_cpu import lacks_control
-from lab.report.article_order import explain_falsified, read_effect
+from lab.report.article_order import explain_falsified
+from lab.report.effect_values import read_effect
 from lab.report.reruns import advise_reruns, plan_reruns
 from lab.report.versions import (
     REFERENCE,

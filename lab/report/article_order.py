@@ -11,7 +11,7 @@ import ast
 from collections.abc import Sequence
 
 from lab.claims.expressions import compile_expression
-from lab.claims.language import NOT_MEASURED, STAND_IN, Claim, evaluate_effect
+from lab.claims.language import Claim
 from lab.core.model import Verdict, sha256_json
 from lab.observe.pods import parse_lab_pods
 from lab.results.reading import Reading
@@ -30,26 +30,17 @@ UNCHANGED = "unchanged"
 CANNOT_TELL = "cannot tell"
 
 
-def read_effect(claim: Claim, attempt: Reading | None) -> tuple[str, bool | None]:
-    """Return the text of a claim's effect in an attempt, and whether it is good (None if neutral or unknown).
+def reword_effect(claim: Claim, attempt: Reading) -> str:
+    """Return what replaces the bundled effect for other pods than the article's, or else an empty string.
 
-    For other pods than the article's, the empty block has not changed a pod's place if the order is that of usage over
-    request, because that ranking does not read the QoS class.
+    The empty block has not changed a pod's place if the order is that of usage over request, because that ranking does
+    not read the QoS class.
     """
-    if attempt is None:
-        return NOT_MEASURED, None
-    text, good = evaluate_effect(claim, attempt.cell, attempt.view)
-    if text != NOT_MEASURED and claim.id in attempt.decided_effects:
-        return text + STAND_IN, None
     evictions = attempt.observation
-    if text == NOT_MEASURED or not isinstance(evictions, Evictions):
-        return text, good
-    if not _has_released_effect(claim) or _has_article_pods(attempt):
-        return text, good
+    if not isinstance(evictions, Evictions) or not _has_released_effect(claim) or _has_article_pods(attempt):
+        return ""
     follows_usage = "kubelet_source" in (evictions.models or ())
-    if follows_usage and _has_evicted_empty_block(attempt, evictions):
-        return UNCHANGED, None
-    return CANNOT_TELL, None
+    return UNCHANGED if follows_usage and _has_evicted_empty_block(attempt, evictions) else CANNOT_TELL
 
 
 def lists_article_order(claim: Claim) -> bool:

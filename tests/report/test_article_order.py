@@ -7,7 +7,8 @@ import pytest
 from lab.claims import history
 from lab.claims.language import NOT_MEASURED, EffectRow, parse_claims
 from lab.core.model import Cell, Stamp, Verdict
-from lab.report.article_order import explain_falsified, lists_article_order, read_effect
+from lab.report.article_order import explain_falsified, lists_article_order
+from lab.report.effect_values import read_effect
 from lab.report.ending.news import News
 from lab.report.ending.result_line import describe_result
 from lab.results.reading import Reading, read_all

@@ -10,7 +10,7 @@ from lab.claims.headlines import is_percentage
 from lab.claims.language import NOT_MEASURED, Claim
 from lab.core.markdown import strip_markup
 from lab.report.analysis import Analysis
-from lab.report.article_order import read_effect
+from lab.report.effect_values import read_effect
 from lab.report.versions import join_names, name_exactly, name_in_sentence
 from lab.results.reading import Reading
 

@@ -15,7 +15,8 @@ from lab.report import article_block
 from lab.report import article_claims as article
 from lab.report.analysis import MAX_REASON_CHARS, WORST_FIRST, format_first_sentence
 from lab.report.article_cpu import lacks_control
-from lab.report.article_order import explain_falsified, read_effect
+from lab.report.article_order import explain_falsified
+from lab.report.effect_values import read_effect
 from lab.report.versions import describe_gates_in_sentence, format_versions
 from lab.results.reading import Reading
 from lab.stages import by_name
