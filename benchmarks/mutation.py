@@ -44,9 +44,9 @@ AREAS = {
         {f"lab.results.{name}": ["*"] for name in ("choice", "grid", "reference", "importing")},
         ["tests/results/test_choice.py", "tests/results/test_grid.py", "tests/results/test_identity.py"],
     ),
-    "answers": (
-        {f"lab.answers.{name}": ["*"] for name in ("differences", "noise", "outcomes", "paths")},
-        ["tests/answers"],
+    "responses": (
+        {f"lab.responses.{name}": ["*"] for name in ("differences", "noise", "outcomes", "paths")},
+        ["tests/responses"],
     ),
     "gate": (
         {
@@ -71,19 +71,19 @@ AREAS = {
     ),
     "reproduction": ({"lab.report.article.reproduction": ["*"]}, ["tests/report/article/test_reproduction.py"]),
     "outcome": (
-        {"lab.workloads.watch.outcome": ["*"]},
-        ["tests/workloads/watch/test_outcome.py", "tests/tools/tryout/test_outcomes.py"],
+        {"lab.workload_stages.watch.outcome": ["*"]},
+        ["tests/workload_stages/watch/test_outcome.py", "tests/tools/tryout/test_outcomes.py"],
     ),
     "starvation": (
-        {"lab.observe.starvation": ["*"]},
-        ["tests/observe/test_starvation.py", "tests/observe/test_stolen_machine.py"],
+        {"lab.parsers.starvation": ["*"]},
+        ["tests/parsers/test_starvation.py", "tests/parsers/test_stolen_machine.py"],
     ),
     "cpu-stage": ({f"lab.stages.cpu.{name}": ["*"] for name in ("stage", "observation")}, ["tests/stages/cpu"]),
     "cpu-windows": (
         {
             "lab.stages.cpu.window": ["*"],
             "lab.stages.common.other_work.contention": ["compute_*", "_compute_*", "is_too_busy", "find_load_problems"],
-            "lab.observe.cpu_times": ["*"],
+            "lab.parsers.cpu_times": ["*"],
         },
         ["tests/stages/cpu"],
     ),
@@ -93,11 +93,11 @@ AREAS = {
         ["tests/preparation/submission", "tests/stages/common"],
     ),
     "timeline": (
-        {"lab.workloads.pod_history.timeline": ["*"]},
-        ["tests/workloads/pod_history", "tests/workloads/steps"],
+        {"lab.workload_stages.pod_history.timeline": ["*"]},
+        ["tests/workload_stages/pod_history", "tests/workload_stages/steps"],
     ),
     "absences": (
-        {"lab.claims.named_pods": ["*"], "lab.claims.absent_pods": ["*"], "lab.workloads.steps.absences": ["*"]},
+        {"lab.claims.named_pods": ["*"], "lab.claims.absent_pods": ["*"], "lab.workload_stages.steps.absences": ["*"]},
         ["tests/claims/test_named_pods.py"],
     ),
     "stand-ins": (

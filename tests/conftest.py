@@ -19,7 +19,7 @@ from lab.core import model
 from lab.core.formatting import group_pairs
 from lab.kubernetes.binaries import download
 from lab.kubernetes.binaries.releases import KNOWN
-from lab.observe import starvation
+from lab.parsers import starvation
 from lab.runner import confinement
 from tests.helpers import reaper, selection
 from tests.helpers.engines import Engine, select_qemu

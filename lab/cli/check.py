@@ -83,7 +83,7 @@ def check(
     _require_system()
     from lab.kubernetes.binaries.releases import KNOWN, Releases
     from lab.runner.cells import require_all_items
-    from lab.tools.check import output, steps
+    from lab.tools.check import output, workflow
     from lab.tools.check.document import build_document
     from lab.tools.check.servers import Servers
 
@@ -108,7 +108,7 @@ def check(
             is_exhaustive=True,
             downloader=make_downloader(download),
         )
-        verdict = steps.check(selection, cells, servers, allows_unjudged=allow_unjudged)
+        verdict = workflow.check(selection, cells, servers, allows_unjudged=allow_unjudged)
     verdict = replace(verdict, is_strict=strict, typed_versions=versions)
     warn_about_unused_patterns(exclusions)
     with redirect_stdout(sys.stderr) if as_json else nullcontext():

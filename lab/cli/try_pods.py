@@ -139,7 +139,7 @@ def try_pod(
       6  a droplet could not be deleted
     """
     setup.set_verbose(verbose or console.is_verbose())
-    from lab.tools.tryout.steps import try_input
+    from lab.tools.tryout.workflow import try_input
 
     flags = TryFlags(
         paths=paths,

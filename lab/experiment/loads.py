@@ -31,7 +31,7 @@ WRITE_SCRIPT = (
     '{{ echo "lab-write ${{error:-failed}}" >>/dev/termination-log; exit 1; }}; '
     "echo lab-write done >>/dev/termination-log; "
 )
-"""The data is appended, so that containers that share a volume add up. ``lab.observe.inside`` reads the result."""
+"""The data is appended, so that containers that share a volume add up. ``lab.parsers.inside`` reads the result."""
 SPIN = "while :; do :; done & "
 
 

@@ -15,14 +15,14 @@ from collections.abc import Hashable, Iterable, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
-from lab.answers.differences import Timing
-from lab.answers.paths import ABSENT
 from lab.release_check.jobs import Job, name_experiment, withholds_values
 from lab.release_check.pairs import Pair
 from lab.report.changes.quantities import Quantity, add_measurement
 from lab.report.changes.sides import build_attempt_side
 from lab.report.diff import compare as diff
 from lab.report.published import Key
+from lab.responses.differences import Timing
+from lab.responses.paths import ABSENT
 from lab.results.contrast import list_other_causes
 from lab.results.reading import Reading
 

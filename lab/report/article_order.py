@@ -13,7 +13,7 @@ from collections.abc import Sequence
 from lab.claims.expressions import compile_expression
 from lab.claims.language import Claim
 from lab.core.model import Verdict, sha256_json
-from lab.observe.pods import parse_lab_pods
+from lab.parsers.pods import parse_lab_pods
 from lab.results.reading import Reading
 from lab.stages.eviction.observation import Evictions
 

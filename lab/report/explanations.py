@@ -13,7 +13,7 @@ from typing import Any
 
 from lab.core.formatting import MIB, count, format_mib, join_with_and
 from lab.kubernetes.node_facts import parse_node_facts
-from lab.observe.node import NodeSnapshot
+from lab.parsers.node import NodeSnapshot
 from lab.report import article_claims as article
 from lab.report.article_cpu import has_block_in_last_pod, has_equal_demands
 from lab.report.versions import name_in_sentence

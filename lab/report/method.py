@@ -15,7 +15,7 @@ from typing import Any
 from lab.core.formatting import count, join_with_and
 from lab.core.model import Raw
 from lab.manifest.workloads import get_mapping
-from lab.observe.lines import filter_by_kind, parse_records
+from lab.parsers.lines import filter_by_kind, parse_records
 from lab.report.article_values import format_range
 from lab.results.tables import StageTable
 from lab.stages.cpu.observation import Shares, ValidWindow, group_cores, select_valid

@@ -16,7 +16,7 @@ from lab.claims.judge import add_warning, judge
 from lab.core.model import EXIT_UNKNOWN, Judgement, Verdict, combine_exit_codes, get_exit_code
 from lab.core.old_rules import OldRule
 from lab.experiment.model import Experiment
-from lab.observe.starvation import PROVIDER
+from lab.parsers.starvation import PROVIDER
 from lab.results.earlier.claim_ranges import list_earlier_ranges
 from lab.results.earlier.migration import find_prior_claims
 from lab.results.earlier.old_rules import read_with_rules

@@ -7,7 +7,7 @@ import time
 
 from lab.nodes.contract import Node
 from lab.nodes.local import load
-from lab.observe.starvation import Starvation
+from lab.parsers.starvation import Starvation
 from lab.runner.cores import Cpus, measure_use
 from lab.runner.lab import Lab
 from lab.runner.plan import Plan

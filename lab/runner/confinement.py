@@ -19,7 +19,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from lab.nodes.local import processes
-from lab.observe.starvation import MOST_CONFINED_CPUS
+from lab.parsers.starvation import MOST_CONFINED_CPUS
 from lab.runner.cores import Cpus, list_cores, measure_use
 from lab.stages.common.other_work.load_log import LoadLog
 

@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from lab.nodes.local import load
-from lab.observe.cpu_times import subtract_cpu_times
+from lab.parsers.cpu_times import subtract_cpu_times
 
 Cpus = frozenset[int]
 SPARE_FRACTION = 0.25

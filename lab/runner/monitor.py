@@ -15,7 +15,7 @@ from lab.kubernetes.contract import PROJECT_FOLDER
 from lab.nodes.remote.host import RemoteHost
 from lab.nodes.ssh import SshHost
 from lab.nodes.streams import Stream
-from lab.observe.starvation import LOAD_FILE
+from lab.parsers.starvation import LOAD_FILE
 from lab.runner.confinement import Confinement
 from lab.runner.pauses import PauseDetector, explain_pauses, format_pauses
 from lab.stages.common.collecting.context import StageContext

@@ -27,7 +27,7 @@ from lab.results.store import Attempt
 from lab.runner import claim_check
 from lab.runner.lab import Lab
 from lab.runner.plan import Plan
-from lab.stages import by_name, list_default_names, written
+from lab.stages import by_name, ignored_settings, list_default_names
 from lab.stages.common.admissions.undecided import require_namespace
 from lab.stages.common.collecting import inside
 from lab.stages.common.contract import Setup, Stage
@@ -142,7 +142,7 @@ def _list_checks(plan: Plan, lab: Lab) -> list[Callable[[], object]]:
     for stage in distinct_stages:
         expressions = _list_expressions(stage.name, lab)
         setup = Setup(experiment=experiment, cells=plan.cells, expressions=expressions, node=node)
-        checks.append(partial(written.validate, stage, experiment))
+        checks.append(partial(ignored_settings.validate, stage, experiment))
         checks.append(partial(stage.validate, setup))
         checks += [
             partial(node_scripts.hash_scripts, stage.scripts, cell.distro, lab.scripts, ()) for cell in plan.cells
@@ -211,8 +211,8 @@ def list_warnings(plan: Plan, lab: Lab) -> list[str]:
     )
     warnings += _explain_rankings(plan, lab)
     for stage in plan.stages:
-        warnings += written.list_substitutions(stage, lab.experiment)
-    warnings += written.describe_unused(_list_all_stages(plan, lab), plan.stages, lab.experiment)
+        warnings += ignored_settings.list_substitutions(stage, lab.experiment)
+    warnings += ignored_settings.describe_unused(_list_all_stages(plan, lab), plan.stages, lab.experiment)
     warnings += _explain_idle_cpus(plan, lab)
     warnings += explain_conflicts(plan, lab)
     for mistakes in lab.experiment.mistakes.values():

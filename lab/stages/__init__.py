@@ -1,6 +1,6 @@
 """The registry of all stages (kinds of measurement), in execution order.
 
-This package defines dry-run, class, kernel, quota, cpu and the eviction stages. ``lab.workloads`` has the others.
+This package defines dry-run, class, kernel, quota, cpu and the eviction stages. ``lab.workload_stages`` has the others.
 """
 
 from __future__ import annotations
@@ -21,9 +21,9 @@ STAGES = {
     "cpu": "lab.stages.cpu.stage:STAGE",
     "eviction": "lab.stages.eviction.stage:STAGE",
     "eviction-priority": "lab.stages.eviction.stage:PRIORITY_STAGE",
-    "watch": "lab.workloads.watch.stage:STAGE",
+    "watch": "lab.workload_stages.watch.stage:STAGE",
     # Steps come last, because they leave the node changed.
-    "steps": "lab.workloads.steps.stage:STAGE",
+    "steps": "lab.workload_stages.steps.stage:STAGE",
 }
 """Maps each stage's name to the ``module:attribute`` that defines it, in execution order."""
 WORKLOAD_STAGES = ("watch", "steps")

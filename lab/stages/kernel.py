@@ -9,7 +9,7 @@ from functools import partial
 from lab.experiment.model import Experiment
 from lab.experiment.schema import to_tuple
 from lab.nodes.host import Command
-from lab.observe.node import (
+from lab.parsers.node import (
     CGROUPS,
     COMPARED,
     FILES,
@@ -19,7 +19,7 @@ from lab.observe.node import (
     compare_with_expected,
     list_mismatches,
 )
-from lab.observe.turns import parse_turns
+from lab.parsers.turns import parse_turns
 from lab.rules.cgroups import LINEAR, MEMORY_MAX, WEIGHT, milli_cpu_to_shares
 from lab.stages import qos_class
 from lab.stages.common.collecting import inside, snapshot

@@ -7,7 +7,7 @@ from functools import partial
 from typing import Any
 
 from lab.experiment.model import Experiment
-from lab.observe.node import NodeSnapshot, parse_snapshot
+from lab.parsers.node import NodeSnapshot, parse_snapshot
 from lab.rules import cgroups
 from lab.rules.qos import Behaviour, classify
 from lab.stages.common.collecting import snapshot

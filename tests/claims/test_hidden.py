@@ -18,10 +18,10 @@ from lab.core.partial_text import MAX_MESSAGE_CHARS, TextReader
 from lab.preparation.masks.masking import Masker
 from lab.results.earlier.old_rules import read_with_rules
 from lab.results.store import Store
-from lab.workloads.pod_history.container_logs import TAIL_LINES, ContainerLog
-from lab.workloads.steps.stage import STAGE
-from lab.workloads.watch.observation import Watched, WatchedContainer, WatchedPod
-from lab.workloads.watch.values import RECORD as WATCH
+from lab.workload_stages.pod_history.container_logs import TAIL_LINES, ContainerLog
+from lab.workload_stages.steps.stage import STAGE
+from lab.workload_stages.watch.observation import Watched, WatchedContainer, WatchedPod
+from lab.workload_stages.watch.values import RECORD as WATCH
 from tests.helpers.raw import read_raw
 
 CELL = Cell(distro="upstream", version="v1.37.1")

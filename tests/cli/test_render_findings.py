@@ -14,7 +14,7 @@ import pytest
 from lab.core.model import Interrupted
 from lab.nodes.host import Deadline, wait_until
 from lab.tools.external import programs
-from lab.tools.tryout import planning, steps
+from lab.tools.tryout import planning, workflow
 from lab.tools.tryout.judged import Judged
 from lab.tools.tryout.reading import find_pods
 from lab.tools.why import table
@@ -161,7 +161,7 @@ def test_a_chart_is_rendered_for_the_versions_in_question(calls, monkeypatch):
     assert new["warnings"] == ["the chart renders it like this only for Kubernetes 1.36"]
     calls.unlink()
     monkeypatch.setattr(
-        steps, "_check_first", lambda trial, reader, parts, *_: (find_pods(trial, reader, parts, {}), 0)
+        workflow, "_check_first", lambda trial, reader, parts, *_: (find_pods(trial, reader, parts, {}), 0)
     )
     run("try . --render --versions v1.35.4,1.37")
     assert sorted(word for word in calls.read_text().split() if "kube" in word) == [
@@ -386,7 +386,7 @@ def test_each_version_gets_the_pod_spec_that_is_rendered_for_it(calls, monkeypat
         source = find_pods(trial, reader, parts, {})
         return {}, sum(planning.plan_pods(trial, source.workloads, Judged((), {}), folders).groups)
 
-    monkeypatch.setattr(steps, "_check_first", plan_pods)
+    monkeypatch.setattr(workflow, "_check_first", plan_pods)
     monkeypatch.setattr(planning, "_plan_group", plan_group)
     assert len(run_json("why . --render --versions 1.34,1.35,1.36 --name web")["pods"]) == 2
     assert run("try . --render --versions 1.34,v1.35.4,1.36")[0] == 0

@@ -4,7 +4,7 @@ import pytest
 
 from lab.cli.main import main
 from lab.kubernetes.binaries import releases
-from lab.tools.tryout import steps
+from lab.tools.tryout import workflow
 
 
 @pytest.mark.parametrize(("flags", "minors"), [([], [36, 37]), (["--keep"], [38])])
@@ -17,6 +17,6 @@ def test_a_later_version_changes_only_the_default_of_keep(experiment, node, monk
 
     monkeypatch.setenv("LAB_ACCEL", "user-mode")
     monkeypatch.setitem(releases.KNOWN, "upstream", [*releases.KNOWN["upstream"][:4], "v1.38.0"])
-    monkeypatch.setattr(steps, "read", record)
+    monkeypatch.setattr(workflow, "read", record)
     main(["try", "manifests/pods.yaml", *flags])
     assert planned == minors

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 
 from lab.kubernetes.contract import KUBELET_URL, PROJECT_FOLDER
 from lab.nodes.host import Command
-from lab.workloads.steps.hog import READ_SUMMARY
+from lab.workload_stages.steps.hog import READ_SUMMARY
 from tests.e2e.generated_folders import KINDS, get_name, get_pod_spec
 from tests.e2e.generated_steps import TARGET_MIB, VICTIM_MIB
 from tests.e2e.plain_cluster import (

@@ -16,9 +16,9 @@ from lab.core.model import combine_exit_codes
 from lab.manifest.pods import make_pod_name
 from lab.results.store import Store
 from lab.tools.tryout.rounds import parse_round
-from lab.workloads.watch.expectations import read_expectations
-from lab.workloads.watch.outcome import Outcome, decide
-from lab.workloads.watch.wording import describe_outcome
+from lab.workload_stages.watch.expectations import read_expectations
+from lab.workload_stages.watch.outcome import Outcome, decide
+from lab.workload_stages.watch.wording import describe_outcome
 from tests.conftest import NEWEST
 from tests.e2e.generated_workloads import HELM_HOOK, generate, list_context, list_volumes
 from tests.helpers.engines import Engine

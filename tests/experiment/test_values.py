@@ -20,7 +20,7 @@ from lab.kubernetes.upstream import api_server
 from lab.manifest.workloads import CONFIG_KINDS
 from lab.stages import by_name, dry_run, quota
 from lab.tools.tryout.adhoc import build_experiment
-from lab.workloads.steps.actions import execute
+from lab.workload_stages.steps.actions import execute
 from tests.conftest import NEWEST
 from tests.helpers.manifests import load_workloads
 from tests.helpers.preparation import build_context

@@ -2,7 +2,7 @@
 
 import json
 
-from lab.observe.starvation import LOAD_FILE
+from lab.parsers.starvation import LOAD_FILE
 
 
 def format_load(records, *, asks_for_contention=False, **header):

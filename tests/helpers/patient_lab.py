@@ -14,13 +14,13 @@ from lab.kubernetes import contract
 from lab.kubernetes.upstream import distribution, services
 from lab.nodes.local import provider
 from lab.nodes.ssh import SshHost
-from lab.observe import starvation
+from lab.parsers import starvation
 from lab.runner import confinement
 from lab.stages import kernel
 from lab.stages.common.collecting import context, startup
 from lab.stages.eviction import hog
 from lab.stages.eviction import stage as eviction
-from lab.workloads.watch import collect
+from lab.workload_stages.watch import collect
 
 
 def press_longer(press, slowdown, ctx, *args):

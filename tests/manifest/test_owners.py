@@ -5,7 +5,7 @@ import yaml
 
 from lab.manifest.owners import is_partial, select_owner
 from lab.manifest.workloads import SERVICE
-from lab.workloads.watch.expectations import Peers, read_expectations
+from lab.workload_stages.watch.expectations import Peers, read_expectations
 from tests.helpers.manifests import load_workloads
 
 LABELS = {"app": "web"}

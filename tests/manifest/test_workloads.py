@@ -14,8 +14,8 @@ from lab.cli.main import main
 from lab.core.model import EXIT_NODE, EXIT_OK, EXIT_USAGE, UsageError
 from lab.kubernetes.node_facts import parse_feature_gates, parse_node_facts
 from lab.manifest.pods import build_pod
-from lab.observe.events import read_event
-from lab.observe.node import build_node_rules, parse_snapshot
+from lab.parsers.events import read_event
+from lab.parsers.node import build_node_rules, parse_snapshot
 from lab.rules.qos import Behaviour
 from lab.stages.common.collecting.startup import explain_stuck
 from lab.tools.tryout.sizing import size_node

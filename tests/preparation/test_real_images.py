@@ -17,7 +17,7 @@ from lab.stages import select
 from lab.stages.common.contract import Setup
 from lab.tools.tryout.adhoc import build_experiment
 from lab.tools.tryout.sizing import measure_limits
-from lab.workloads.watch.stage import manifests
+from lab.workload_stages.watch.stage import manifests
 from tests.conftest import ROOT
 from tests.helpers.manifests import load_workloads
 

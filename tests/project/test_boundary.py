@@ -26,9 +26,9 @@ def list_packages(*arguments):
 def test_the_main_job_loads_only_the_harness(line):
     packages = list_packages(*line.split())
     assert "stages" in packages
-    assert packages.isdisjoint({"tools", "workloads"})
+    assert packages.isdisjoint({"tools", "workload_stages"})
 
 
 @pytest.mark.exhaustive
 def test_an_experiment_with_steps_loads_their_stage():
-    assert "workloads" in list_packages("summary", "experiments/swap", "--check")
+    assert "workload_stages" in list_packages("summary", "experiments/swap", "--check")

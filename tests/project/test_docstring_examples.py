@@ -6,12 +6,12 @@ import pytest
 
 from lab.claims import headlines
 from lab.cli.mistakes import commas
-from lab.observe import raw_lines
+from lab.parsers import raw_lines
 from lab.results.identity import compare
 from lab.rules import qos
 from lab.stages.common.values import declarations
 from lab.tools.reader import file_parts
-from lab.workloads.watch import values
+from lab.workload_stages.watch import values
 
 
 @pytest.mark.parametrize(

@@ -47,7 +47,7 @@ from lab.stages import by_name
 from lab.stages.common.values.declarations import SAMPLED
 from lab.stages.common.values.pod_values import COUNTER, MEMORY_USAGE
 from lab.stages.cpu import report as cpu_report
-from lab.workloads.steps.values import SHUTDOWN
+from lab.workload_stages.steps.values import SHUTDOWN
 from tests.helpers.captures import CAPTURES, EXPERIMENT, LABELS, ROOT, cell_of, claims
 
 LOCAL = {"provider": "local", "engine": "user-mode", "vcpus": "2", "memory_class": "4096 MiB"}

@@ -19,8 +19,6 @@ import pytest
 import requests
 import yaml
 
-from lab.answers.differences import compare_answers
-from lab.answers.documents import read_answers
 from lab.core.model import Cell, Gate
 from lab.experiment import dry_runs
 from lab.experiment.cases import Case
@@ -36,6 +34,8 @@ from lab.manifest.workloads import drop_nulls
 from lab.nodes.contract import Node
 from lab.nodes.host import Deadline, wait_until
 from lab.nodes.local import processes
+from lab.responses.differences import compare_answers
+from lab.responses.documents import read_answers
 from lab.rules import qos
 from lab.rules.defaults import apply_defaults, parse_resource_list
 from lab.rules.validation import find_validation_errors

@@ -9,7 +9,7 @@ from lab.core.model import EXIT_NODE, NodeError, WaitTimeout
 from lab.experiment.loading import read_experiment
 from lab.nodes.contract import SchedulerTimes
 from lab.nodes.local import load
-from lab.observe.starvation import LOAD_FILE, Bottleneck, Starvation, Waits
+from lab.parsers.starvation import LOAD_FILE, Bottleneck, Starvation, Waits
 from lab.runner import busy_machine, monitor
 from lab.stages import by_name
 from lab.stages.common.other_work.load_log import LoadLog

@@ -13,7 +13,7 @@ from lab.kubernetes.upstream.distribution import Installation
 from lab.nodes.local import processes
 from lab.nodes.remote.host import RemoteHost
 from lab.nodes.ssh import SshHost
-from lab.observe.starvation import LOAD_FILE, Bottleneck, Waits
+from lab.parsers.starvation import LOAD_FILE, Bottleneck, Waits
 from lab.runner import monitor
 from lab.runner.confinement import Confinement
 from lab.stages import by_name

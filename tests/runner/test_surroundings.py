@@ -8,7 +8,7 @@ from lab.claims.judge import judge
 from lab.claims.language import Claim
 from lab.core.model import Verdict
 from lab.runner import claim_check
-from lab.stages import by_name, written
+from lab.stages import by_name, ignored_settings
 from tests.conftest import ROOT
 from tests.stages.requests.scenarios import UPSTREAM, Scenario
 
@@ -89,7 +89,7 @@ def test_a_stored_verdict_on_a_pod_that_never_ran_is_unknown():
 def test_no_pod_is_left_out_silently(tmp_path, table, start):
     experiment = load(tmp_path, PODS + table)
     stages = [by_name[name] for name in experiment.stages]
-    lines = written.describe_unused(stages, stages, experiment)
+    lines = ignored_settings.describe_unused(stages, stages, experiment)
     assert [line[: len(start)] for line in lines] == ([start] if start else [])
 
 

@@ -7,7 +7,7 @@ import re
 
 import pytest
 
-from lab.observe.node import list_mismatches
+from lab.parsers.node import list_mismatches
 from lab.rules.cgroups import UNITS, Unit
 from lab.stages import kernel
 from lab.stages.common.values.pod_values import convert_file

@@ -21,7 +21,7 @@ import pytest
 from lab.experiment.substitution.edited import IMAGE
 from lab.kubernetes.contract import SANDBOX_IMAGE
 from lab.nodes.host import Deadline, wait_until
-from lab.observe.lines import filter_by_kind, parse_records
+from lab.parsers.lines import filter_by_kind, parse_records
 from lab.rules import cgroups
 from lab.stages import by_name
 from tests.helpers.stored_files import find_files

@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from lab.observe.lines import filter_by_kind, parse_records
+from lab.parsers.lines import filter_by_kind, parse_records
 from tests.stages.node_programs import BURSTABLE, NO_PROCESS, UID, Clock
 
 needs_memfd = pytest.mark.skipif(not hasattr(os, "memfd_create"), reason="this Python has no os.memfd_create")

@@ -7,7 +7,7 @@ import json
 import pytest
 
 from lab.experiment.loading import read_experiment
-from lab.observe.node import parse_snapshot
+from lab.parsers.node import parse_snapshot
 from lab.stages import kernel
 from tests.helpers.captures import ROOT
 

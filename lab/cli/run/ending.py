@@ -11,7 +11,7 @@ from lab.cli.options.run import Flags
 from lab.cli.run_again import format_run
 from lab.core.formatting import group_pairs
 from lab.core.model import Cell, LabError, ParseError
-from lab.observe.starvation import Waits
+from lab.parsers.starvation import Waits
 from lab.report.omissions import describe_stages
 from lab.results.reading import Reading
 from lab.results.store import Attempt

@@ -16,7 +16,7 @@ from lab.cli.run.ending import CONTINUE, REPAIR, RunEnding, list_unmeasured
 from lab.core.files import write_atomically
 from lab.core.formatting import count, group_pairs
 from lab.core.model import Interrupted, LabError, ResultsError, combine_exit_codes
-from lab.observe.warnings import list_pod_warnings
+from lab.parsers.warnings import list_pod_warnings
 from lab.report import article_claims as article
 from lab.report.analysis import Analysis, build_analyses
 from lab.report.ending.news import News

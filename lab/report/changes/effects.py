@@ -8,13 +8,13 @@ from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from typing import Any
 
-from lab.answers.differences import OUTCOME, WARNINGS, Difference, Direction, Impact
-from lab.answers.documents import Source
-from lab.answers.paths import MISSING, Member, PathDifference, Steps, compare_paths, follow, format_steps
 from lab.manifest.read import KeyPath
 from lab.report.changes.quantities import Quantity
 from lab.report.changes.subjects import Subject
 from lab.report.published import Point
+from lab.responses.differences import OUTCOME, WARNINGS, Difference, Direction, Impact
+from lab.responses.documents import Source
+from lab.responses.paths import MISSING, Member, PathDifference, Steps, compare_paths, follow, format_steps
 
 
 class Effect(enum.IntEnum):

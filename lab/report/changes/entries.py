@@ -10,13 +10,13 @@ from collections.abc import Hashable, Iterable, Sequence
 from dataclasses import dataclass
 from statistics import median
 
-from lab.answers.differences import CLASS_SUBJECT, OUTCOME, Direction
 from lab.core.formatting import group_pairs
 from lab.core.model import ParseError
 from lab.report.changes.effects import Change, Effect, split_quantity
 from lab.report.changes.quantities import Quantity, get_numbers
 from lab.report.changes.subjects import Subject
 from lab.report.published import Point
+from lab.responses.differences import CLASS_SUBJECT, OUTCOME, Direction
 from lab.rules.quantities import parse_quantity
 
 Member = tuple[Subject, str]

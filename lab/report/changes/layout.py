@@ -6,8 +6,6 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from lab.answers.differences import LEARNT_FIELD, OUTCOME
-from lab.answers.paths import ABSENT
 from lab.core.formatting import count, group_pairs
 from lab.core.markdown import escape_block_start, escape_literal
 from lab.core.texts import printable
@@ -16,6 +14,8 @@ from lab.report.changes.entries import ChangeEntry
 from lab.report.changes.quantities import Quantity
 from lab.report.changes.subjects import NODE
 from lab.report.changes.wording import choose_example, describe_sent, format_whole, join_names, write_title
+from lab.responses.differences import LEARNT_FIELD, OUTCOME
+from lab.responses.paths import ABSENT
 
 HEADINGS = {
     Effect.REJECTED: "Newly rejected",

@@ -6,12 +6,12 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 from statistics import median
 
-from lab.answers.differences import CLASS_SUBJECT, Difference, Direction, Impact
 from lab.core.model import JSON
 from lab.report.analysis import format_value
 from lab.report.changes.sides import Description
 from lab.report.changes.subjects import NODE, Subject
 from lab.report.published import Key, Point, parse_point
+from lab.responses.differences import CLASS_SUBJECT, Difference, Direction, Impact
 from lab.stages.common.values.declarations import EXACT, SETTING, Rule
 
 REFUSED = "refused"
@@ -50,7 +50,7 @@ class Quantity:
     owner: Subject = field(default=NODE, compare=False)
     """Set if it has changed."""
     words: tuple[str, ...] = field(default=(), compare=False)
-    """See :class:`lab.answers.differences.Difference`."""
+    """See :class:`lab.responses.differences.Difference`."""
 
     @classmethod
     def from_answer(

@@ -19,7 +19,7 @@ from statistics import median
 
 from lab.core.formatting import count
 from lab.core.model import ParseError
-from lab.observe.starvation import LOAD_FILE, MOST_CONFINED_CPUS, Waits
+from lab.parsers.starvation import LOAD_FILE, MOST_CONFINED_CPUS, Waits
 from lab.report.changes.quantities import Quantity, classify_change
 from lab.report.changes.wording import join_names
 from lab.report.reruns import plan_reruns

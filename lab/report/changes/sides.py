@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 from lab.claims import expressions
 from lab.core.model import Cell
-from lab.observe.raw_lines import RawLine
+from lab.parsers.raw_lines import RawLine
 from lab.report.analysis import SIGNS, Analysis
 from lab.report.published import Key, Point, read_published
 from lab.report.versions import REFERENCE

@@ -7,12 +7,12 @@ from collections.abc import Iterator, Sequence
 from itertools import takewhile
 from typing import Any
 
-from lab.answers.differences import OUTCOME
-from lab.answers.paths import ABSENT, MISSING, Member, follow, format_json, format_steps
 from lab.manifest.workloads import get_mapping
 from lab.report.changes.effects import Change, Effect
 from lab.report.changes.entries import ChangeEntry, read_numbers
 from lab.report.changes.quantities import format_points
+from lab.responses.differences import OUTCOME
+from lab.responses.paths import ABSENT, MISSING, Member, follow, format_json, format_steps
 
 ARROW = "→"
 MAX_VALUE_CHARS = 100

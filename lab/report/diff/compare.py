@@ -10,8 +10,6 @@ from dataclasses import dataclass, replace
 from itertools import chain
 from pathlib import Path
 
-from lab.answers.differences import Difference, Direction, Impact, compare_answers, pair_answers
-from lab.answers.documents import Answers, Source, read_answers
 from lab.core.formatting import count, group_pairs
 from lab.core.model import JSON, UsageError
 from lab.experiment.model import Experiment
@@ -31,6 +29,8 @@ from lab.report.diff.cell_pairs import (
     pair_cells,
 )
 from lab.report.published import Key, Point
+from lab.responses.differences import Difference, Direction, Impact, compare_answers, pair_answers
+from lab.responses.documents import Answers, Source, read_answers
 from lab.results.contrast import Contrast, combine, contrast, format_changes, list_doubts
 from lab.results.identity.stored import identify
 from lab.results.reading import Reading

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from lab.core.formatting import group_pairs
 from lab.kubernetes.node_facts import parse_feature_gates
-from lab.observe.kubelet_log import RANKING
+from lab.parsers.kubelet_log import RANKING
 from lab.report.versions import name_in_sentence
 from lab.results.reading import Reading
 from lab.results.tables import StageTable

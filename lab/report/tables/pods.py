@@ -7,7 +7,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from lab.core.model import Cell, ParseError, Raw
-from lab.observe.pods import ListedPod, parse_pod_list
+from lab.parsers.pods import ListedPod, parse_pod_list
 from lab.report.analysis import Analysis
 from lab.report.tables.grids import Grid
 from lab.report.tables.pivot import merge_tables

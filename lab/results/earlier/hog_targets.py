@@ -6,7 +6,7 @@ from contextlib import suppress
 
 from lab.claims.judge import MALFORMED
 from lab.core.model import ParseError
-from lab.observe.lines import parse_records
+from lab.parsers.lines import parse_records
 from lab.results import recorded
 from lab.results.store import Attempt
 from lab.stages.eviction.crossing import BLOCK_MIB, Available, find_miss, read_held

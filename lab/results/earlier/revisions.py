@@ -19,7 +19,7 @@ from lab.experiment.model import Experiment
 from lab.experiment.schema import to_tuple
 from lab.kubernetes.client.status import ContainerStatus, read_status
 from lab.manifest.workloads import get_mapping, list_containers, list_mappings
-from lab.observe.pods import has_readiness_probes
+from lab.parsers.pods import has_readiness_probes
 from lab.results import recorded
 from lab.results.earlier import (
     article_quota,

@@ -10,7 +10,7 @@ from typing import Any
 from lab.core.model import JSON
 from lab.experiment.substitution.pod_state import NODE_LABELS, PodState
 from lab.manifest.workloads import get_mapping
-from lab.observe.pods import Container, ListedPod, parse_pod_list
+from lab.parsers.pods import Container, ListedPod, parse_pod_list
 from lab.rules.expected import INIT
 from lab.rules.statuses import OOM_KILLED
 

@@ -13,8 +13,8 @@ from lab.core.model import Raw
 from lab.kubernetes.node_facts import parse_node_facts
 from lab.manifest.workloads import get_mapping
 from lab.nodes import find_provider
-from lab.observe.pods import parse_lab_pods
-from lab.observe.starvation import PROVIDER
+from lab.parsers.pods import parse_lab_pods
+from lab.parsers.starvation import PROVIDER
 from lab.rules.defaults import parse_resource_list, read_pod
 from lab.rules.pods import compute_pod_request
 from lab.stages.common.values.tables import format_range

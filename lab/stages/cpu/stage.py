@@ -25,7 +25,7 @@ from lab.experiment.model import Experiment
 from lab.kubernetes.client.kubectl import parse_object
 from lab.nodes.host import Command, Deadline
 from lab.nodes.local import load
-from lab.observe.node import sum_reserved_milli
+from lab.parsers.node import sum_reserved_milli
 from lab.rules.defaults import apply_defaults, parse_resource_list
 from lab.rules.pods import compute_pod_request
 from lab.rules.qos import Behaviour

@@ -13,8 +13,8 @@ from dataclasses import dataclass, field, replace
 from typing import Any
 
 from lab.core.model import ParseError
-from lab.observe.cpu_times import subtract_cpu_times
-from lab.observe.lines import Record, filter_by_kind, parse_records
+from lab.parsers.cpu_times import subtract_cpu_times
+from lab.parsers.lines import Record, filter_by_kind, parse_records
 from lab.rules import cgroups
 from lab.stages.common.other_work.contention import MAX_OTHER_WORK, MachineLoad, compute_load, find_load_problems
 from lab.stages.cpu.loads import Demand

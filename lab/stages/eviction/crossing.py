@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from lab.core.formatting import MIB
-from lab.observe.lines import Record, filter_by_kind
+from lab.parsers.lines import Record, filter_by_kind
 from lab.stages.eviction.threshold import LEAST_MIB, select_threshold
 
 SAFE_MIB = LEAST_MIB // 2

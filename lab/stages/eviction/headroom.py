@@ -15,7 +15,7 @@ from lab.kubernetes.kubelet import pressure
 from lab.kubernetes.kubelet.readback import query_kubelet
 from lab.nodes.contract import Node
 from lab.nodes.host import Deadline
-from lab.observe.pods import ListedPod
+from lab.parsers.pods import ListedPod
 from lab.stages.common.collecting.context import StageContext, poll
 from lab.stages.eviction.threshold import select_threshold
 

@@ -13,7 +13,7 @@ from lab.experiment.substitution.decisions import Decision
 from lab.kubernetes.client.kubectl import parse_object
 from lab.kubernetes.contract import KUBELET_URL
 from lab.kubernetes.kubelet import pressure
-from lab.observe.lines import parse_records
+from lab.parsers.lines import parse_records
 from lab.stages.common.collecting.context import RunningPod, StageContext
 from lab.stages.eviction.crossing import Available, find_miss
 from lab.stages.eviction.headroom import wait_for_sample

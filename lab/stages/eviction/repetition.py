@@ -15,9 +15,9 @@ from lab.core.formatting import MIB
 from lab.core.model import Missing, Raw, UsageError
 from lab.experiment.namespaces import SECOND_SHELTER, SYSTEM
 from lab.experiment.schema import NAMESPACE
-from lab.observe.kubelet_log import EvictionEvent, parse_events
-from lab.observe.lines import Record, filter_by_kind, parse_records
-from lab.observe.pods import ListedPod, find_critical_pods, parse_lab_pods
+from lab.parsers.kubelet_log import EvictionEvent, parse_events
+from lab.parsers.lines import Record, filter_by_kind, parse_records
+from lab.parsers.pods import ListedPod, find_critical_pods, parse_lab_pods
 from lab.rules import ranking
 from lab.rules.defaults import parse_resource_list, read_pod
 from lab.rules.pods import compute_eviction_request

@@ -20,7 +20,7 @@ from lab.experiment.schema import NAMESPACE, to_tuple
 from lab.kubernetes.contract import ARTICLE_THRESHOLD, KUBELET_VERBOSITY, PRESSURE_TRANSITION_S
 from lab.manifest.workloads import get_mapping
 from lab.nodes import page_cache
-from lab.observe.pods import find_critical_pods, parse_lab_pods
+from lab.parsers.pods import find_critical_pods, parse_lab_pods
 from lab.rules.quantities import parse_memory_bytes
 from lab.stages import by_name
 from lab.stages.common.collecting import displacement

@@ -12,7 +12,7 @@ from lab.experiment.cases import Case
 from lab.kubernetes.client.status import read_status
 from lab.kubernetes.contract import KUBELET_URL
 from lab.nodes.host import Deadline
-from lab.observe.lines import Record, filter_by_kind, parse_records
+from lab.parsers.lines import Record, filter_by_kind, parse_records
 from lab.stages.common.collecting.context import RunningPod, StageContext, describe_failures, poll
 from lab.stages.common.collecting.startup import explain_stuck
 

@@ -6,15 +6,24 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from itertools import pairwise
 
-from lab.answers import documents
-from lab.answers.differences import ACCEPTED, REJECTED, RESPONSE, Difference, Direction, Impact, Timing, compare_answers
-from lab.answers.noise import remove_object_noise
-from lab.answers.paths import PathDifference, format_steps
 from lab.core.model import JSON, Cell
 from lab.kubernetes.client.replies import RejectionCause
 from lab.report.changes.effects import Change, Effect, parse_path, split_quantity
 from lab.report.changes.entries import ChangeEntry, group_changes
 from lab.report.changes.quantities import Quantity
+from lab.responses import documents
+from lab.responses.differences import (
+    ACCEPTED,
+    REJECTED,
+    RESPONSE,
+    Difference,
+    Direction,
+    Impact,
+    Timing,
+    compare_answers,
+)
+from lab.responses.noise import remove_object_noise
+from lab.responses.paths import PathDifference, format_steps
 from lab.tools.check.results import PartResult, list_new_causes
 from lab.tools.check.server_answers import ServerAnswer
 from lab.tools.check.subjects import build_subject

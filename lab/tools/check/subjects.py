@@ -7,9 +7,9 @@ import re
 import shlex
 from collections.abc import Iterable, Iterator
 
-from lab.answers.paths import follow
 from lab.manifest.read import KeyPath
 from lab.report.changes.subjects import Subject
+from lab.responses.paths import follow
 from lab.tools.links import read_if_possible
 from lab.tools.reader.parts import DeployedUnit, Fit, ObjectPart, PodPart, is_secret
 

@@ -30,7 +30,7 @@ from lab.tools.pods.scope import cite, select_security_labels
 from lab.tools.tryout import namespaces
 from lab.tools.tryout.namespaces import ADMITTING, get_name
 from lab.tools.tryout.rollouts import has_controller_among, select_rollout
-from lab.workloads.watch.helm_hooks import find_install_hook
+from lab.workload_stages.watch.helm_hooks import find_install_hook
 
 
 def build_experiment(workloads: Sequence[Workload], folder: Path, **tables: JSON) -> Experiment:

@@ -16,17 +16,17 @@ from lab.core.signals import extend_grace
 from lab.manifest.pods import make_pod_name
 from lab.manifest.workloads import Workload
 from lab.nodes.host import Command, Deadline
-from lab.observe.starvation import LOAD_FILE
+from lab.parsers.starvation import LOAD_FILE
 from lab.stages.common.collecting.context import StageContext, poll
 from lab.tools.tryout import rounds, storage
 from lab.tools.tryout.rounds import Round
-from lab.workloads.pod_history.timeline import Kind
-from lab.workloads.watch.collect import read_pod_events
-from lab.workloads.watch.expectations import Expectations, Peers, read_expectations
-from lab.workloads.watch.history import History
-from lab.workloads.watch.outcome import Assessment, Indication, Outcome, decide
-from lab.workloads.watch.parser import build_preview
-from lab.workloads.watch.wording import describe_outcome
+from lab.workload_stages.pod_history.timeline import Kind
+from lab.workload_stages.watch.collect import read_pod_events
+from lab.workload_stages.watch.expectations import Expectations, Peers, read_expectations
+from lab.workload_stages.watch.history import History
+from lab.workload_stages.watch.outcome import Assessment, Indication, Outcome, decide
+from lab.workload_stages.watch.parser import build_preview
+from lab.workload_stages.watch.wording import describe_outcome
 
 LIMIT_S = 300
 """The watch is not extended beyond this time after the creation of the first pod."""

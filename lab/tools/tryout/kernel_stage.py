@@ -8,7 +8,7 @@ from dataclasses import replace
 
 from lab.core.model import Raw
 from lab.experiment.model import Experiment
-from lab.observe.turns import TURNS_FILE, format_prefix
+from lab.parsers.turns import TURNS_FILE, format_prefix
 from lab.preparation.submission.quota_trial import sort_by_turn
 from lab.stages import kernel, qos_class
 from lab.stages.common.collecting import displacement, snapshot

@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
 from lab.core.formatting import MIB, format_size
-from lab.observe.lines import filter_by_kind, parse_records
+from lab.parsers.lines import filter_by_kind, parse_records
 
 LEAST_SAMPLES = 6
 """With fewer, the three parts of a watch cannot be compared."""

@@ -26,7 +26,7 @@ from lab.tools.tryout.limits.stage import LIFE_STAGE, SAMPLING_STAGE, SEARCH_STA
 from lab.tools.tryout.output import cgroups, images, limit
 from lab.tools.tryout.output.pod_changes import PodChanges
 from lab.tools.tryout.rounds import EXTENSION_FILE
-from lab.workloads.watch.helm_hooks import is_installed, list_hooks
+from lab.workload_stages.watch.helm_hooks import is_installed, list_hooks
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

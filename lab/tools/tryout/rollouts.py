@@ -7,7 +7,7 @@ from lab.core.model import JSON
 from lab.manifest.numbers import convert_numerals
 from lab.manifest.owners import is_job, select_owner
 from lab.manifest.workloads import Workload, drop_nulls, get_controller, get_mapping, is_built_in
-from lab.workloads.watch.helm_hooks import find_install_hook
+from lab.workload_stages.watch.helm_hooks import find_install_hook
 
 
 def select_rollout(workload: Workload) -> JSON | None:

@@ -13,16 +13,16 @@ from lab.core.model import JSON, Raw
 from lab.kubernetes.contract import PROJECT_FOLDER
 from lab.manifest.workloads import get_mapping, list_mappings
 from lab.nodes.host import Command
-from lab.observe.pods import ListedPod, parse_pod_list
+from lab.parsers.pods import ListedPod, parse_pod_list
 from lab.stages.common.admissions.records import read_admissions
 from lab.stages.common.collecting.context import StageContext
 from lab.tools.tryout import memory, storage
 from lab.tools.tryout.memory import Growth, Sample, Thrashing
 from lab.tools.tryout.traffic import Ports, Traffic, is_idle, parse_ports, parse_traffic
-from lab.workloads.pod_history.timeline import Kind
-from lab.workloads.watch.observation import Usage, WatchedPod
-from lab.workloads.watch.outcome import ROUNDING_S
-from lab.workloads.watch.parser import parse
+from lab.workload_stages.pod_history.timeline import Kind
+from lab.workload_stages.watch.observation import Usage, WatchedPod
+from lab.workload_stages.watch.outcome import ROUNDING_S
+from lab.workload_stages.watch.parser import parse
 
 SCRIPT = "pod_memory.py"
 SAMPLES_FILE = "memory-1.jsonl"

@@ -6,10 +6,10 @@ from lab.core.model import Raw
 from lab.manifest.workloads import get_mapping, list_mappings
 from lab.nodes import journal
 from lab.nodes.host import Command
-from lab.observe.kubelet_log import STORAGE_CHECK_PATTERN, find_storage_check_s
+from lab.parsers.kubelet_log import STORAGE_CHECK_PATTERN, find_storage_check_s
 from lab.stages.common.collecting.context import StageContext
-from lab.workloads.pod_history.timeline import Kind
-from lab.workloads.watch.observation import WatchedPod
+from lab.workload_stages.pod_history.timeline import Kind
+from lab.workload_stages.watch.observation import WatchedPod
 
 FILE = "storage-1.log"
 USAGE_AGE_S = 15

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from lab.answers.documents import Source, read_answers
-from lab.answers.outcomes import State
 from lab.core.formatting import count
 from lab.report.changes.effects import Effect
+from lab.responses.documents import Source, read_answers
+from lab.responses.outcomes import State
 from lab.stages.common.admissions.records import read_admissions
 from lab.tools.check.verdict import NOTHING_JUDGED, CheckVerdict
 from lab.tools.tryout.output.pod_changes import Measured, PodChanges

@@ -7,9 +7,9 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from lab.manifest.workloads import Object, list_containers
-from lab.observe.events import Probe
-from lab.observe.lines import filter_by_kind, parse_records
-from lab.workloads.watch.probes import read_schedule
+from lab.parsers.events import Probe
+from lab.parsers.lines import filter_by_kind, parse_records
+from lab.workload_stages.watch.probes import read_schedule
 
 EXTRA_RUNS = 5
 """The kubelet also runs a probe when the pod's status changes, and a hook or a waiting pod may connect too."""

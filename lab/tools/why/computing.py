@@ -53,7 +53,7 @@ from lab.tools.why.mistakes import (
 from lab.tools.why.reasons import CLASSES, Clause, Reason, explain_class
 from lab.tools.why.running import apply_status, classify_recreated, read_resize_state
 from lab.tools.why.volumes import find_oversized_volumes
-from lab.workloads.pod_history.downward_api import find_node_sized_variables
+from lab.workload_stages.pod_history.downward_api import find_node_sized_variables
 
 FINISHED = ("Succeeded", "Failed")
 _UNUSUAL_QUANTITY = 987_001

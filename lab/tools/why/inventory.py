@@ -27,7 +27,7 @@ from lab.tools.why.incidents import Incident, read_incidents
 from lab.tools.why.limit_ranger import LIMIT_RANGER, get_annotation
 from lab.tools.why.running import STATUSES, read_resize_state
 from lab.tools.why.volumes import list_sized_volumes
-from lab.workloads.pod_history.downward_api import list_limit_variables
+from lab.workload_stages.pod_history.downward_api import list_limit_variables
 
 _FIELDS = ("name", "resources", "restartPolicy", "overhead", "runtimeClassName", "priorityClassName", "os")
 _SHORT_NAMES = {

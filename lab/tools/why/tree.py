@@ -11,7 +11,7 @@ from lab.rules.cgroups import CPU_MAX, MEMORY_MAX, OOM, WEIGHT, Files, parse_cpu
 from lab.rules.expected import CLASS, REGULAR_CONTAINER, SLICE, Branch, Key, PodTree
 
 if TYPE_CHECKING:
-    from lab.observe.node import ObservedPod
+    from lab.parsers.node import ObservedPod
 
 VOLUME_PREFIX = "memory volume "
 VARIABLE = "$"

@@ -22,7 +22,7 @@ from lab.stages.common.admissions.records import read_edited_pods
 from lab.stages.common.cluster_state import ClusterState
 from lab.stages.common.collecting.context import StageContext
 from lab.stages.common.values.declarations import Each
-from lab.workloads.steps.actions import record_static_pods
+from lab.workload_stages.steps.actions import record_static_pods
 from tests.conftest import ROOT
 
 ROWS = {row.name: row for row in (*TABLE, HANDLER)}

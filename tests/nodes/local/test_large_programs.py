@@ -11,7 +11,7 @@ from lab.nodes.contract import NodeOptions
 from lab.nodes.local import mappings
 from lab.nodes.local.provider import LocalProvider
 from lab.results.store import Store
-from lab.workloads.watch.stage import STAGE
+from lab.workload_stages.watch.stage import STAGE
 from tests.conftest import NEWEST
 from tests.helpers.images import build_image, require_program
 

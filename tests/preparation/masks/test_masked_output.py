@@ -14,7 +14,7 @@ from lab.runner.bug_report import BugReport
 from lab.stages import by_name
 from lab.stages.common.collecting.context import StageContext
 from lab.stages.common.contract import Options
-from lab.workloads.steps.answers import MAX_OUTPUT_CHARS
+from lab.workload_stages.steps.answers import MAX_OUTPUT_CHARS
 from tests.helpers.passwords import find_leaks, generate_password, spell
 from tests.stages.requests.cluster import FakeCluster
 from tests.stages.requests.host import RecordingHost

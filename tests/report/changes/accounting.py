@@ -1,11 +1,11 @@
 """Checks that a list of changes hides nothing, and that each of its entries is true."""
 
-from lab.answers.differences import Direction
 from lab.core.texts import printable
 from lab.report.changes.effects import Effect
 from lab.report.changes.entries import list_entries, read_numbers
 from lab.report.changes.layout import Layout, lay_out
 from lab.report.changes.quantities import format_points
+from lab.responses.differences import Direction
 
 
 def check_full_list(rows, lines):

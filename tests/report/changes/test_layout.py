@@ -6,13 +6,13 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from lab.answers.differences import compare_answers
-from lab.answers.documents import read_answers
 from lab.report.changes.entries import list_entries
 from lab.report.changes.layout import Layout, format_markdown, lay_out, summarize
 from lab.report.changes.quantities import Quantity
 from lab.report.changes.sides import Description
 from lab.report.changes.subjects import Subject
+from lab.responses.differences import compare_answers
+from lab.responses.documents import read_answers
 from lab.stages.common.values.declarations import EXACT, SETTING
 from lab.terminal.outline import show_lines
 from tests.report.changes.accounting import check_brief_list, check_full_list

@@ -8,7 +8,7 @@ import pytest
 
 from lab.claims import history
 from lab.nodes.local import processes
-from lab.observe.starvation import Waits
+from lab.parsers.starvation import Waits
 from lab.results.reading import read_all
 from lab.results.store import Store
 from tests.conftest import NEWEST

@@ -26,7 +26,7 @@ import pytest
 
 from lab.experiment.schema import ACTIONS
 from lab.stages import by_name
-from lab.workloads.steps.waits import SECONDS, SETTLED, WAITS
+from lab.workload_stages.steps.waits import SECONDS, SETTLED, WAITS
 from tests.stages.requests import history
 from tests.stages.requests.cluster import FakeCluster
 from tests.stages.requests.recording import record

@@ -9,20 +9,20 @@ import pytest
 
 from lab.core import signals
 from lab.core.model import Interrupted
-from lab.observe.events import EVENT_BURST, Probe
-from lab.observe.starvation import LOAD_FILE
+from lab.parsers.events import EVENT_BURST, Probe
+from lab.parsers.starvation import LOAD_FILE
 from lab.tools.tryout import extension, memory, rounds, storage
 from lab.tools.tryout.output import advice
 from lab.tools.tryout.output.cells import build_row
 from lab.tools.tryout.traffic import parse_ports
-from lab.workloads.pod_history.timeline import Event, Kind, parse_time
-from lab.workloads.watch import stage
-from lab.workloads.watch.expectations import Expectations, Peers, read_expectations
-from lab.workloads.watch.history import History
-from lab.workloads.watch.outcome import BARE_POD, Outcome, decide
-from lab.workloads.watch.parser import build_preview
-from lab.workloads.watch.probes import Life, OpenProbe, ProbeState, find_open_probes
-from lab.workloads.watch.wording import describe_outcome
+from lab.workload_stages.pod_history.timeline import Event, Kind, parse_time
+from lab.workload_stages.watch import stage
+from lab.workload_stages.watch.expectations import Expectations, Peers, read_expectations
+from lab.workload_stages.watch.history import History
+from lab.workload_stages.watch.outcome import BARE_POD, Outcome, decide
+from lab.workload_stages.watch.parser import build_preview
+from lab.workload_stages.watch.probes import Life, OpenProbe, ProbeState, find_open_probes
+from lab.workload_stages.watch.wording import describe_outcome
 from tests.helpers.load import starve
 from tests.helpers.manifests import load_workloads
 from tests.helpers.raw import edit_pod, read_raw

@@ -5,8 +5,8 @@ import json
 import pytest
 import yaml
 
-from lab.answers.documents import Source, read_answers
-from lab.observe.turns import TURNS_FILE
+from lab.parsers.turns import TURNS_FILE
+from lab.responses.documents import Source, read_answers
 from lab.stages import kernel
 from lab.stages.common.admissions.quota_records import read_quota_namespaces
 from lab.stages.common.admissions.records import read_admissions

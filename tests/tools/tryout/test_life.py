@@ -6,13 +6,13 @@ from dataclasses import replace
 import pytest
 
 from lab.cli.main import main
-from lab.observe.starvation import Bottleneck, Starvation, Waits
+from lab.parsers.starvation import Bottleneck, Starvation, Waits
 from lab.tools.tryout.output import cells, shutdown
 from lab.tools.tryout.output.cells import MeasuredCell
-from lab.workloads.pod_history.timeline import Kind
-from lab.workloads.watch import stage
-from lab.workloads.watch.history import MOST_CHANGES, History
-from lab.workloads.watch.outcome import decide as decide_outcome
+from lab.workload_stages.pod_history.timeline import Kind
+from lab.workload_stages.watch import stage
+from lab.workload_stages.watch.history import MOST_CHANGES, History
+from lab.workload_stages.watch.outcome import decide as decide_outcome
 from tests.conftest import NEWEST, ROOT
 from tests.helpers.captures import edit_records
 from tests.helpers.raw import decide, read_raw

@@ -14,11 +14,11 @@ from lab.tools.tryout.limits.trials import Target, read_trial
 from lab.tools.tryout.output import all_pods, images
 from lab.tools.tryout.report import choose_titles
 from lab.tools.tryout.rounds import parse_round
-from lab.workloads.pod_history.timeline import Event, Kind, Limit
-from lab.workloads.watch import stage
-from lab.workloads.watch.expectations import Expectations, read_expectations
-from lab.workloads.watch.outcome import Assessment, Cause, Outcome, decide
-from lab.workloads.watch.wording import describe_outcome
+from lab.workload_stages.pod_history.timeline import Event, Kind, Limit
+from lab.workload_stages.watch import stage
+from lab.workload_stages.watch.expectations import Expectations, read_expectations
+from lab.workload_stages.watch.outcome import Assessment, Cause, Outcome, decide
+from lab.workload_stages.watch.wording import describe_outcome
 from tests.helpers.captures import ROOT
 from tests.helpers.load import starve
 from tests.helpers.manifests import load_workloads

@@ -9,7 +9,7 @@ import yaml
 from lab.cli.main import main
 from lab.results.store import Store
 from lab.tools.tryout.output.conditions import describe_network
-from lab.workloads.watch.stage import STAGE
+from lab.workload_stages.watch.stage import STAGE
 from tests.conftest import NEWEST
 from tests.helpers.images import build_shell_image
 

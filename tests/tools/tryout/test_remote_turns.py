@@ -12,7 +12,7 @@ from lab.core.model import EXIT_NODE, EXIT_UNKNOWN, EXIT_USAGE, JSON, NodeError
 from lab.nodes import own_host
 from lab.nodes.contract import NodeOptions
 from lab.nodes.digitalocean.sizes import Catalog
-from lab.tools.tryout import sizing, steps
+from lab.tools.tryout import sizing, workflow
 from lab.tools.tryout.planning import PodPlan
 from tests.nodes import cloud
 
@@ -50,7 +50,7 @@ def plan(flags: str, requests: list[JSON]) -> tuple[PodPlan, list[int]]:
     """Return a plan that its provider accepts, and the number of pods in each turn. No node starts."""
     with (
         patch.object(sizing, "fit_node", wraps=sizing.fit_node) as fit_node,
-        patch.object(steps, "_require_plan", side_effect=NodeError("planned")) as require_plan,
+        patch.object(workflow, "_require_plan", side_effect=NodeError("planned")) as require_plan,
     ):
         assert try_pods(flags, requests) == EXIT_NODE
     [planned] = require_plan.call_args.args
@@ -115,6 +115,6 @@ def test_an_unknown_size_is_invalid_input(capfd: pytest.CaptureFixture[str]) -> 
 
 
 def test_no_droplet_is_rented_if_no_pod_fits_it(capfd: pytest.CaptureFixture[str]) -> None:
-    with patch.object(steps, "run_groups", side_effect=NodeError("rented")):
+    with patch.object(workflow, "run_groups", side_effect=NodeError("rented")):
         assert try_pods(SMALL_DROPLET, [{"cpu": "3"}, {"memory": "4Gi"}]) == EXIT_USAGE
     assert "3 CPUs, but" in capfd.readouterr().err

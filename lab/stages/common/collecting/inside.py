@@ -13,8 +13,8 @@ from lab.core.model import JSON, UsageError
 from lab.experiment.loads import find_write_error
 from lab.experiment.model import Experiment
 from lab.nodes.host import Deadline
-from lab.observe import inside
-from lab.observe.pods import ListedPod, parse_pod_list
+from lab.parsers import inside
+from lab.parsers.pods import ListedPod, parse_pod_list
 from lab.stages.common.collecting.context import StageContext, poll
 
 SCRIPT = "pod_inside.py"

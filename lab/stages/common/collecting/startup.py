@@ -12,7 +12,7 @@ from lab.kubernetes.client.kubectl import Kubectl, parse_object
 from lab.kubernetes.client.status import NOT_CREATED, ContainerStatus, StateDetails, read_status
 from lab.manifest.workloads import get_mapping, list_containers
 from lab.nodes.host import read_connected_s
-from lab.observe.events import ApiEvent, Hook, Probe, attribute_failures, list_probe_failures, read_event
+from lab.parsers.events import ApiEvent, Hook, Probe, attribute_failures, list_probe_failures, read_event
 from lab.rules.messages import MISSING_SYSCTL, RUNTIME_FAULTS
 from lab.rules.quantities import parse_memory_bytes
 from lab.rules.statuses import (

@@ -7,7 +7,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from lab.observe.cpu_times import subtract_cpu_times
+from lab.parsers.cpu_times import subtract_cpu_times
 from lab.stages.common.values.tables import format_range
 
 MAX_OTHER_WORK = 0.1

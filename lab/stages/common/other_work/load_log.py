@@ -13,7 +13,7 @@ from pathlib import Path
 from lab.core.model import JSON
 from lab.nodes.contract import Node, SchedulerTimes
 from lab.nodes.local import load
-from lab.observe.starvation import Starvation, Waits
+from lab.parsers.starvation import Starvation, Waits
 
 RECENT_S = 60.0
 """After a timeout, the lab looks back this many seconds to see whether the node was short of CPU time."""
@@ -99,7 +99,7 @@ class LoadLog:
                 self._listener = lambda: None
 
     def format(self) -> str:
-        """Return the samples as JSON lines, which :class:`lab.observe.starvation.Waits` reads."""
+        """Return the samples as JSON lines, which :class:`lab.parsers.starvation.Waits` reads."""
         with self._lock:
             return "".join(json.dumps(record, separators=(",", ":")) + "\n" for record in self._records)
 

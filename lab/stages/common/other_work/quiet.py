@@ -7,7 +7,7 @@ import time
 from collections.abc import Sequence
 
 from lab.core.model import JSON
-from lab.observe.cpu_times import subtract_cpu_times
+from lab.parsers.cpu_times import subtract_cpu_times
 from lab.stages.common.other_work.contention import compute_allowance, compute_load
 
 BUDGET_S = 600.0

@@ -45,8 +45,8 @@ from typing_extensions import override
 from lab.core.model import Extended
 from lab.core.partial_text import UnknownPart
 from lab.core.texts import printable
-from lab.observe.inside import Sourced
-from lab.observe.raw_lines import RawLine
+from lab.parsers.inside import Sourced
+from lab.parsers.raw_lines import RawLine
 
 T = TypeVar("T")
 Scalar: TypeAlias = float | int | str | None

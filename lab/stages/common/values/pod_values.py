@@ -7,8 +7,8 @@ from functools import partial
 from typing import Any
 
 from lab.core.formatting import MIB
-from lab.observe.inside import Sourced
-from lab.observe.node import COMPARED, FILES, NodeSnapshot, ObservedCgroup, ObservedContainer, ObservedPod
+from lab.parsers.inside import Sourced
+from lab.parsers.node import COMPARED, FILES, NodeSnapshot, ObservedCgroup, ObservedContainer, ObservedPod
 from lab.rules.cgroups import OOM, UNITS, Files, Unit, parse_cpus
 from lab.stages.common.values.declarations import (
     NOT_COMPARED,

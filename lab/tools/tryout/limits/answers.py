@@ -16,9 +16,9 @@ from lab.tools.tryout.limits.trials import Target, is_meant_to_complete, read_mi
 from lab.tools.tryout.memory import has_pressure_counters
 from lab.tools.tryout.rounds import POD_LEVEL, Round
 from lab.tools.tryout.traffic import Traffic
-from lab.workloads.watch.expectations import Expectations
-from lab.workloads.watch.outcome import Cause, decide
-from lab.workloads.watch.wording import describe_outcome
+from lab.workload_stages.watch.expectations import Expectations
+from lab.workload_stages.watch.outcome import Cause, decide
+from lab.workload_stages.watch.wording import describe_outcome
 
 LOAD_EXAMPLE = "examples/server-under-load.yaml"
 _NOT_ABOUT_MEMORY = (Cause.DEADLINE, Cause.NEAR_DEADLINE, Cause.KEPT_RUNNING, Cause.UNCLEAR_PROBE, Cause.STARVED)

@@ -14,7 +14,7 @@ from lab.experiment.model import Experiment
 from lab.experiment.substitution.real_rows import VOLUME_STATS
 from lab.kubernetes.client.status import NOT_CREATED, Status
 from lab.manifest.workloads import Workload, get_mapping
-from lab.observe.starvation import LOAD_FILE
+from lab.parsers.starvation import LOAD_FILE
 from lab.preparation.masks.masked_output import mask_output, mask_text
 from lab.rules.quantities import parse_memory_bytes
 from lab.stages.common.collecting.context import StageContext
@@ -27,10 +27,10 @@ from lab.tools.tryout.limits.search import BOUNDS_FILE, Search
 from lab.tools.tryout.limits.state import SearchStatus
 from lab.tools.tryout.limits.trials import Target
 from lab.tools.tryout.rounds import POD_LEVEL
-from lab.workloads.watch import collect as watch
-from lab.workloads.watch import shutdown
-from lab.workloads.watch.stage import STAGE as WATCH
-from lab.workloads.watch.stage import WINDOW_OVERHEAD_S
+from lab.workload_stages.watch import collect as watch
+from lab.workload_stages.watch import shutdown
+from lab.workload_stages.watch.stage import STAGE as WATCH
+from lab.workload_stages.watch.stage import WINDOW_OVERHEAD_S
 
 NODE_OVERHEAD_MIB = 512
 """The memory of the kubelet, containerd and the kernel, which the node does not reserve."""

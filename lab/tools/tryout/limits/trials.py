@@ -12,9 +12,9 @@ from lab.rules.quantities import parse_memory_bytes
 from lab.tools.tryout.limits.choice import NO_LIMIT, Trial, TrialOutcome
 from lab.tools.tryout.memory import estimate_peak
 from lab.tools.tryout.rounds import POD_LEVEL, Round
-from lab.workloads.pod_history.timeline import Kind
-from lab.workloads.watch.observation import ContainerPhase, WatchedContainer, WatchedPod
-from lab.workloads.watch.wording import describe_outcome
+from lab.workload_stages.pod_history.timeline import Kind
+from lab.workload_stages.watch.observation import ContainerPhase, WatchedContainer, WatchedPod
+from lab.workload_stages.watch.wording import describe_outcome
 
 
 class Target(NamedTuple):

@@ -19,12 +19,12 @@ from lab.tools.tryout.extension import LIMIT_S
 from lab.tools.tryout.output import logs, shutdown
 from lab.tools.tryout.rounds import Round
 from lab.tools.why.live import HEAVY_THROTTLING, MIN_PERIODS
-from lab.workloads.pod_history.jvm_kills import LIST_CONTROLLERS
-from lab.workloads.pod_history.timeline import Kind, Limit
-from lab.workloads.watch.expectations import Expectations
-from lab.workloads.watch.observation import WatchedContainer, WatchedPod
-from lab.workloads.watch.outcome import Assessment, Cause, Indication, Outcome, decide
-from lab.workloads.watch.wording import describe_outcome
+from lab.workload_stages.pod_history.jvm_kills import LIST_CONTROLLERS
+from lab.workload_stages.pod_history.timeline import Kind, Limit
+from lab.workload_stages.watch.expectations import Expectations
+from lab.workload_stages.watch.observation import WatchedContainer, WatchedPod
+from lab.workload_stages.watch.outcome import Assessment, Cause, Indication, Outcome, decide
+from lab.workload_stages.watch.wording import describe_outcome
 
 DURATION_STEP_S = 10
 LEAST_VOLUME_SHARE = 0.1

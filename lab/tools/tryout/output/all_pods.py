@@ -11,8 +11,8 @@ from lab.manifest.pods import make_pod_name
 from lab.manifest.workloads import Workload
 from lab.terminal import console
 from lab.tools.tryout.rounds import Round
-from lab.workloads.watch.expectations import read_expectations
-from lab.workloads.watch.outcome import Cause, decide
+from lab.workload_stages.watch.expectations import read_expectations
+from lab.workload_stages.watch.outcome import Cause, decide
 
 _CAUSES = (Cause.MAY_NEED_PEERS, Cause.DISTINCT_PODS)
 DELETE_MEASURED = "kubectl delete pods -A -l lab=pod"

@@ -7,16 +7,16 @@ from collections.abc import Hashable, Sequence
 from dataclasses import dataclass
 
 from lab.core.formatting import format_size
-from lab.observe.starvation import Starvation
+from lab.parsers.starvation import Starvation
 from lab.rules.expected import INIT, REGULAR_CONTAINER
 from lab.rules.quantities import parse_quantity
 from lab.tools.tryout.output import shutdown
 from lab.tools.tryout.rounds import Round
-from lab.workloads.watch import stage
-from lab.workloads.watch.observation import Usage, WatchedContainer, WatchedPod
-from lab.workloads.watch.outcome import Assessment, Cause, Outcome
-from lab.workloads.watch.shutdown import Shutdown
-from lab.workloads.watch.wording import format_memory
+from lab.workload_stages.watch import stage
+from lab.workload_stages.watch.observation import Usage, WatchedContainer, WatchedPod
+from lab.workload_stages.watch.outcome import Assessment, Cause, Outcome
+from lab.workload_stages.watch.shutdown import Shutdown
+from lab.workload_stages.watch.wording import format_memory
 
 NOISE = 5
 NOT_MEASURED = "?"

@@ -9,7 +9,7 @@ from lab.core.model import EXIT_OK, EXIT_UNKNOWN, combine_exit_codes
 from lab.core.texts import printable
 from lab.manifest.pods import make_pod_name
 from lab.manifest.workloads import Workload
-from lab.observe.turns import count_turns
+from lab.parsers.turns import count_turns
 from lab.results.reading import Reading
 from lab.stages.cpu import steal
 from lab.stages.cpu.observation import Shares, explain_missing

@@ -16,8 +16,8 @@ from lab.stages.common.admissions.records import Admission
 from lab.stages.common.collecting.context import REJECTED_OBJECTS
 from lab.terminal import console
 from lab.tools.tryout.output import substitutions
-from lab.workloads.watch.helm_hooks import PRE_INSTALL, find_install_hook
-from lab.workloads.watch.observation import Watched
+from lab.workload_stages.watch.helm_hooks import PRE_INSTALL, find_install_hook
+from lab.workload_stages.watch.observation import Watched
 
 
 def get_watched(reading: Reading) -> Watched:

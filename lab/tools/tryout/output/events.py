@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from lab.observe.events import Probe
+from lab.parsers.events import Probe
 from lab.terminal import console
-from lab.workloads.pod_history.timeline import Kind
-from lab.workloads.watch import stage
-from lab.workloads.watch.observation import WatchedContainer, WatchedPod
-from lab.workloads.watch.probes import ProbeState
+from lab.workload_stages.pod_history.timeline import Kind
+from lab.workload_stages.watch import stage
+from lab.workload_stages.watch.observation import WatchedContainer, WatchedPod
+from lab.workload_stages.watch.probes import ProbeState
 
 
 def list_remarks(pod: WatchedPod) -> list[str]:

@@ -11,7 +11,7 @@ from lab.core.model import Raw, combine_exit_codes
 from lab.core.texts import printable
 from lab.manifest.pods import make_pod_name
 from lab.manifest.workloads import Workload
-from lab.observe.starvation import Starvation
+from lab.parsers.starvation import Starvation
 from lab.preparation.real_images import UNREPRESENTATIVE
 from lab.results.reading import Reading
 from lab.rules.expected import INIT
@@ -24,10 +24,10 @@ from lab.tools.tryout.output.logs import Log
 from lab.tools.tryout.output.table import TableLine, format_table
 from lab.tools.tryout.rounds import Round, parse_round
 from lab.tools.why.terminal import list_caveats
-from lab.workloads.pod_history.timeline import Kind
-from lab.workloads.watch import stage
-from lab.workloads.watch.expectations import read_expectations
-from lab.workloads.watch.outcome import Cause, Indication
+from lab.workload_stages.pod_history.timeline import Kind
+from lab.workload_stages.watch import stage
+from lab.workload_stages.watch.expectations import read_expectations
+from lab.workload_stages.watch.outcome import Cause, Indication
 
 SCREEN_ROWS = 40
 LEAST_LOG_ROWS = 4

@@ -36,9 +36,9 @@ from lab.tools.tryout.limits.trials import Target
 from lab.tools.tryout.output import advice, conditions, events, logs, quotas
 from lab.tools.tryout.rounds import POD_LEVEL, split_raw
 from lab.tools.why.terminal import show_caveats
-from lab.workloads.pod_history.jvm_kills import LIST_CONTROLLERS
-from lab.workloads.watch.expectations import Expectations, read_expectations
-from lab.workloads.watch.outcome import decide
+from lab.workload_stages.pod_history.jvm_kills import LIST_CONTROLLERS
+from lab.workload_stages.watch.expectations import Expectations, read_expectations
+from lab.workload_stages.watch.outcome import decide
 
 OWN_LOAD = (
     "This covers only the load that the pods generate themselves, not your traffic. "

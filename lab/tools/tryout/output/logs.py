@@ -11,11 +11,11 @@ from rich.text import Text
 from lab.core.model import Raw
 from lab.core.partial_text import TextReader
 from lab.core.texts import printable
-from lab.observe.lines import filter_by_kind, parse_records
+from lab.parsers.lines import filter_by_kind, parse_records
 from lab.terminal import console
-from lab.workloads.pod_history.container_logs import ContainerLog
-from lab.workloads.pod_history.timeline import Event, Kind
-from lab.workloads.watch.observation import WatchedContainer
+from lab.workload_stages.pod_history.container_logs import ContainerLog
+from lab.workload_stages.pod_history.timeline import Event, Kind
+from lab.workload_stages.watch.observation import WatchedContainer
 
 STORED_LINES = 50
 """``TAIL_LINES`` of node-scripts/pod_watch.py."""

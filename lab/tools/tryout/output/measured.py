@@ -10,7 +10,7 @@ from lab.core.texts import printable
 from lab.kubernetes.node_facts import parse_feature_gates, parse_node_facts
 from lab.manifest.pods import make_pod_name
 from lab.manifest.workloads import Workload
-from lab.observe.node import NodeSnapshot, build_node_rules
+from lab.parsers.node import NodeSnapshot, build_node_rules
 from lab.results.reading import Reading
 from lab.rules.defaults import read_pod
 from lab.rules.expected import PodTree
@@ -23,7 +23,7 @@ from lab.tools.tryout.output.table import TableLine
 from lab.tools.why import tree
 from lab.tools.why.computing import explain
 from lab.tools.why.terminal import list_caveats
-from lab.workloads.pod_history.downward_api import find_node_sized_variables
+from lab.workload_stages.pod_history.downward_api import find_node_sized_variables
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -6,9 +6,6 @@ from collections.abc import Hashable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from itertools import pairwise
 
-from lab.answers.differences import OUTCOME, Difference, Direction, Impact, Timing
-from lab.answers.documents import Request, Source
-from lab.answers.paths import PathDifference
 from lab.core.model import Cell
 from lab.core.version import rank_version
 from lab.manifest.pods import make_pod_name
@@ -20,6 +17,9 @@ from lab.report.changes.quantities import Quantity
 from lab.report.changes.sides import build_attempt_side
 from lab.report.changes.subjects import NODE, Subject
 from lab.report.diff import compare as diff
+from lab.responses.differences import OUTCOME, Difference, Direction, Impact, Timing
+from lab.responses.documents import Request, Source
+from lab.responses.paths import PathDifference
 from lab.results.reading import Reading
 from lab.tools.check.comparing import Comparison
 from lab.tools.check.pods import POD
@@ -27,8 +27,8 @@ from lab.tools.check.verdict import CheckVerdict
 from lab.tools.tryout.kernel_stage import read_failures
 from lab.tools.tryout.output.advice import PodAnswer, describe_answer
 from lab.tools.tryout.rounds import parse_round
-from lab.workloads.watch.expectations import read_expectations
-from lab.workloads.watch.outcome import Cause, Outcome
+from lab.workload_stages.watch.expectations import read_expectations
+from lab.workload_stages.watch.outcome import Cause, Outcome
 
 _OUTCOME_WORDS = {
     Outcome.FAILED: "failed",

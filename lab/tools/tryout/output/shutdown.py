@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from lab.observe.starvation import Starvation
+from lab.parsers.starvation import Starvation
 from lab.rules.expected import SIDECAR
 from lab.rules.statuses import SIGKILL_EXIT_CODE
-from lab.workloads.pod_history.timeline import Kind
-from lab.workloads.watch.observation import WatchedContainer, WatchedPod
-from lab.workloads.watch.shutdown import Shutdown, Stop
+from lab.workload_stages.pod_history.timeline import Kind
+from lab.workload_stages.watch.observation import WatchedContainer, WatchedPod
+from lab.workload_stages.watch.shutdown import Shutdown, Stop
 
 SIGTERM_EXIT_CODE = 143
 BRIEF_S = 5.0

@@ -5,7 +5,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from lab.observe.events import read_event
+from lab.parsers.events import read_event
 from lab.stages.common.collecting import startup
 
 

@@ -1,6 +1,6 @@
 """One declaration gives the view, the name check and the rows."""
 
-from lab.observe.inside import Sourced
+from lab.parsers.inside import Sourced
 from lab.stages.common.values.declarations import Alias, Collection, Each, Field, Include, Record, locate_pod
 
 SHARED = Record(

@@ -19,7 +19,7 @@ from lab.tools.tryout.limits.state import SearchStatus
 from lab.tools.tryout.limits.trials import Target
 from lab.tools.tryout.output import images, limit
 from lab.tools.tryout.rounds import POD_LEVEL, split_raw
-from lab.workloads.watch.parser import parse
+from lab.workload_stages.watch.parser import parse
 from tests.helpers.manifests import open_input
 from tests.helpers.raw import edit_pod, read_raw
 

@@ -9,13 +9,13 @@ import yaml
 
 from lab.core.model import Interrupted
 from lab.manifest.pods import make_pod_name
-from lab.observe.starvation import Bottleneck, Starvation
+from lab.parsers.starvation import Bottleneck, Starvation
 from lab.tools.tryout.limits import trials
 from lab.tools.tryout.limits.search import MOST_ROUNDS
 from lab.tools.tryout.limits.state import SearchStatus
 from lab.tools.tryout.output import limit
-from lab.workloads.watch import parser
-from lab.workloads.watch.parser import parse
+from lab.workload_stages.watch import parser
+from lab.workload_stages.watch.parser import parse
 from tests.helpers.manifests import parse_workloads
 from tests.tools.tryout.limits.simulated_node import (
     NO_LIMIT,

@@ -25,7 +25,7 @@ from lab.tools.tryout.output.measured import MeasuredPod, VersionResult
 from lab.tools.tryout.output.pod_changes import Measured, compare_versions
 from lab.tools.tryout.output.table import TableLine
 from lab.tools.unjudged.exclusions import Exclusions
-from lab.workloads.watch.outcome import Assessment, Cause, Indication, Outcome
+from lab.workload_stages.watch.outcome import Assessment, Cause, Indication, Outcome
 from tests.conftest import ROOT
 from tests.helpers.manifests import load_workloads
 

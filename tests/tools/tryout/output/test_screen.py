@@ -9,15 +9,15 @@ from types import SimpleNamespace
 import pytest
 
 from lab.manifest.pods import make_pod_name
-from lab.observe.events import Probe
+from lab.parsers.events import Probe
 from lab.rules.expected import INIT
 from lab.terminal import console
 from lab.tools.tryout.output import advice, events, images, logs
 from lab.tools.tryout.rounds import parse_round
-from lab.workloads.pod_history.timeline import Event, Kind
-from lab.workloads.watch import stage
-from lab.workloads.watch.expectations import Expectations
-from lab.workloads.watch.observation import ContainerPhase, Usage
+from lab.workload_stages.pod_history.timeline import Event, Kind
+from lab.workload_stages.watch import stage
+from lab.workload_stages.watch.expectations import Expectations
+from lab.workload_stages.watch.observation import ContainerPhase, Usage
 from tests.helpers.captures import ROOT
 from tests.helpers.load import starve
 from tests.helpers.manifests import load_workloads
