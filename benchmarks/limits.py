@@ -21,12 +21,12 @@ from tabulate import tabulate
 
 from lab.core.model import Raw
 from lab.results.store import read_text
-from lab.tools.tryout.limits.choice import find_need
-from lab.tools.tryout.limits.narration import describe_trial
-from lab.tools.tryout.limits.search import Search
-from lab.tools.tryout.limits.state import SearchStatus
-from lab.tools.tryout.limits.trials import Target, read_trial
-from lab.tools.tryout.rounds import parse_round
+from labtools.tryout.limits.choice import find_need
+from labtools.tryout.limits.narration import describe_trial
+from labtools.tryout.limits.search import Search
+from labtools.tryout.limits.state import SearchStatus
+from labtools.tryout.limits.trials import Target, read_trial
+from labtools.tryout.rounds import parse_round
 
 IMAGE = "lab.local/programs:1"
 WRITTEN_MIB = {

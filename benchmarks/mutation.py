@@ -28,7 +28,8 @@ AREAS = {
     ),
     "stamps": (
         {
-            **{f"lab.results.identity.{name}": ["*"] for name in ("compare", "earlier", "stored")},
+            **{f"lab.results.identity.{name}": ["*"] for name in ("compare", "stored")},
+            "lab.results.earlier.stamps": ["*"],
             "lab.results.reading": ["*"],
             "lab.core.model": ["Stampǁ*", "Environmentǁ*", "_is_same_input", "canonical_json", "sha256_*"],
             "lab.stages.common.contract": ["Stageǁ*"],
@@ -50,29 +51,29 @@ AREAS = {
     ),
     "gate": (
         {
-            **{f"lab.tools.check.{name}": ["*"] for name in ("pairing", "results", "comparing", "verdict")},
-            "lab.tools.unjudged.gaps": ["*"],
-            "lab.tools.reader.parts": ["*"],
-            "lab.tools.tryout.strict": ["*"],
+            **{f"labtools.check.{name}": ["*"] for name in ("pairing", "results", "comparing", "verdict")},
+            "labtools.unjudged.gaps": ["*"],
+            "labtools.reader.parts": ["*"],
+            "labtools.tryout.strict": ["*"],
         },
         [
-            "tests/tools/check/test_reading.py",
-            "tests/tools/check/test_verdict.py",
-            "tests/tools/tryout/output/test_pod_changes.py",
+            "tests/labtools/check/test_reading.py",
+            "tests/labtools/check/test_verdict.py",
+            "tests/labtools/tryout/output/test_pod_changes.py",
         ],
     ),
     "reader": (
         {
-            **{f"lab.tools.reader.{name}_parts": ["*"] for name in ("build", "chart", "file")},
-            **{f"lab.tools.reader.{name}": ["*"] for name in ("chart_files", "charts", "listing", "objects", "values")},
-            "lab.tools.gitops.helmfiles": ["*"],
+            **{f"labtools.reader.{name}_parts": ["*"] for name in ("build", "chart", "file")},
+            **{f"labtools.reader.{name}": ["*"] for name in ("chart_files", "charts", "listing", "objects", "values")},
+            "labtools.gitops.helmfiles": ["*"],
         },
-        ["tests/tools/reader", "tests/tools/check/test_reading.py", "tests/tools/check/test_verdict.py"],
+        ["tests/labtools/reader", "tests/labtools/check/test_reading.py", "tests/labtools/check/test_verdict.py"],
     ),
     "reproduction": ({"lab.report.article.reproduction": ["*"]}, ["tests/report/article/test_reproduction.py"]),
     "outcome": (
         {"lab.workload_stages.watch.outcome": ["*"]},
-        ["tests/workload_stages/watch/test_outcome.py", "tests/tools/tryout/test_outcomes.py"],
+        ["tests/workload_stages/watch/test_outcome.py", "tests/labtools/tryout/test_outcomes.py"],
     ),
     "starvation": (
         {"lab.parsers.starvation": ["*"]},
@@ -114,8 +115,8 @@ AREAS = {
         ],
     ),
     "limits": (
-        {f"lab.tools.tryout.limits.{name}": ["*"] for name in ("bounds", "choice", "search", "sharing", "trials")},
-        ["tests/tools/tryout/limits"],
+        {f"labtools.tryout.limits.{name}": ["*"] for name in ("bounds", "choice", "search", "sharing", "trials")},
+        ["tests/labtools/tryout/limits"],
     ),
     "revisions": ({"lab.results.earlier.revisions": ["*"]}, ["tests/results"]),
     "masking": (
@@ -146,7 +147,8 @@ def locate_module(module):
 def prepare(work, area, paths, tests):
     """Copy the project to `work`, and configure mutmut for one area."""
     shutil.rmtree(work, ignore_errors=True)
-    shutil.copytree(ROOT / "lab", work / "lab")
+    for package in ("lab", "labtools"):
+        shutil.copytree(ROOT / package, work / package)
     (work / "tests").symlink_to(ROOT / "tests")
     (work / "mutants").mkdir()
     for name in ("CLAIM.md", "docs", "experiments", "manifests", "node-scripts", "results"):

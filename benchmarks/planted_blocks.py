@@ -18,7 +18,7 @@ from pathlib import Path
 
 import yaml
 
-from lab.tools.helm.charts import find_chart
+from labtools.helm.charts import find_chart
 
 CONTAINERS = re.compile(r"^( +)containers:\s*$", re.MULTILINE)
 SUBCHART = {

@@ -13,9 +13,9 @@ from typing import Any
 
 from tabulate import tabulate
 
-from lab.tools.pods.outputs import RenderedInput
-from lab.tools.reader.listing import Listing
-from lab.tools.reader.walk import InputReader, InputSelection
+from labtools.pods.outputs import RenderedInput
+from labtools.reader.listing import Listing
+from labtools.reader.walk import InputReader, InputSelection
 
 LAB = [sys.executable, "-m", "lab"]
 KEYS = {"scan": "findings", "why": "pods"}

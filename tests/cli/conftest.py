@@ -24,9 +24,7 @@ from lab.kubernetes.upstream.addons import Addons
 from lab.nodes.contract import Node, NodeOptions
 from lab.nodes.digitalocean import provider as droplet
 from lab.nodes.host import LocalHost
-from lab.tools.check.servers import Servers
 from tests.conftest import ROOT
-from tests.tools.check.fakes import accept_objects
 
 TEXTS = {path.name: path.read_text() for path in (ROOT / "tests/data/captures/v1.37.1/class").iterdir()}
 UNFIXED_TEXTS = {path.name: path.read_text() for path in (ROOT / "tests/data/captures/v1.34.12/class").iterdir()}
@@ -211,5 +209,4 @@ def node(tmp_path, monkeypatch):
     monkeypatch.setitem(stages.by_name.loaded, "class", replace(stages.by_name["class"], collect=collect))
     monkeypatch.setattr(lab.nodes, "load_provider", lambda name: fake.configure)
     monkeypatch.setattr(lab.kubernetes, "Kubernetes", lambda *_, **__: fake)
-    monkeypatch.setattr(Servers, "_ask_together", accept_objects)
     return fake

@@ -1,7 +1,6 @@
 """Pods that are rejected with real images, and the warning without KVM."""
 
 import json
-import shutil
 
 import pytest
 
@@ -11,9 +10,6 @@ from lab.core.model import UsageError
 from lab.experiment import isolation
 from lab.experiment.loading import read_experiment
 from lab.nodes.local import image
-from lab.tools.check.servers import Servers
-from tests.conftest import ROOT
-from tests.tools.check.fakes import accept_objects
 
 WARNING = "Run only images that you trust"
 
@@ -77,20 +73,6 @@ def test_an_accepted_pod_stays_isolated_after_substitution(tmp_path):
     assert [volume["name"] for volume in applied["volumes"] if "emptyDir" not in volume] == ["image"]
     assert applied["volumes"][2]["image"] == {"pullPolicy": "Never"}
     assert applied["containers"][0]["imagePullPolicy"] == "Never"
-
-
-@pytest.mark.parametrize("line", ["run . --quick --quiet", "plan .", "try manifests/web.yaml --real-images"])
-def test_commands_warn_first_and_refuse_before_boot(tmp_path, monkeypatch, capsys, line):
-    monkeypatch.setenv("LAB_ACCEL", "user-mode")
-    monkeypatch.setenv("LAB_CACHE", str(tmp_path / "cache"))
-    monkeypatch.setattr(Servers, "_ask_together", accept_objects)
-    monkeypatch.chdir(tmp_path)
-    write_experiment(tmp_path, {"hostPID": True}, "[stages.watch]")
-    shutil.copy(ROOT / "CLAIM.md", tmp_path)
-    assert main([*line.split(), "--versions", "1.37", "--provider", "local"]) == 2
-    warning, error, *_ = capsys.readouterr().err.splitlines()
-    assert warning.startswith(WARNING)
-    assert "remove hostPID" in error
 
 
 def test_the_warning_ends_once_kvm_can_be_probed(tmp_path, monkeypatch, capsys):

@@ -8,10 +8,8 @@ from lab.cli.main import main
 from lab.experiment.cases import Case
 from lab.experiment.loading import assemble_experiment
 from lab.experiment.render import render_pod
-from lab.experiment.substitution.table import HANDLER, TABLE, substitute
-from lab.tools.tryout.adhoc import build_experiment
+from lab.experiment.substitution.table import substitute
 from tests.conftest import NEWEST
-from tests.helpers.manifests import load_workloads
 
 AWKWARD = Path(__file__).with_name("awkward.yaml")
 
@@ -19,19 +17,6 @@ AWKWARD = Path(__file__).with_name("awkward.yaml")
 def apply(load=None, objects=None, **spec):
     case = Case(name="web", spec={"containers": [{"name": "a"}], **spec}, **(load or {}))
     return substitute(case, ["sleep"], objects or {}, False)
-
-
-def test_only_fields_that_cannot_run_are_removed(tmp_path):
-    result = build_experiment(load_workloads(str(AWKWARD)), tmp_path).substitute("awkward-1")
-    (container,) = result.pod["spec"]["containers"]
-
-    assert [volume["name"] for volume in result.original["spec"]["volumes"]] == ["data", "scratch", "config"]
-    assert [mount["name"] for mount in container["volumeMounts"]] == ["scratch"]
-    assert [variable["name"] for variable in container["env"]] == ["LIMIT"]
-    assert list(container["resources"]["limits"]) == ["cpu", "memory", "ephemeral-storage"]
-    assert [(obj["kind"], obj["value"]) for obj in result.required] == [("PriorityClass", 1000)]
-    unused = {row.name for row in (*TABLE, HANDLER) if row not in result.changes and not row.real_images}
-    assert unused == {"missing image", "RuntimeClass", "restart policy", "device quota", "page cache"}
 
 
 @pytest.mark.parametrize(("key", "expected"), [("requests", (["a.io/gpu"], "node")), ("limits", ([], None))])

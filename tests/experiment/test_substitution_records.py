@@ -1,13 +1,8 @@
 """Stored records name their substitutions by ID; those of earlier releases have only sentences."""
 
-import json
-
 from lab.experiment.substitution.edited import SubstitutionEffect
-from lab.experiment.substitution.records import format_record, read_effects
+from lab.experiment.substitution.records import read_effects
 from lab.experiment.substitution.table import HANDLER, ROWS, TABLE
-from lab.tools.tryout.adhoc import build_experiment
-from tests.experiment.test_substitution import AWKWARD
-from tests.helpers.manifests import load_workloads
 
 STORED_IDS = """
     running-state missing-image service-account priority-class runtime-class runtime-handler image-and-command defaults
@@ -20,13 +15,6 @@ STORED_IDS = """
 def test_every_id_that_attempts_store_has_one_row():
     assert set(STORED_IDS.split()) == ROWS.keys()
     assert all(ROWS[row.id] is row for row in (*TABLE, HANDLER))
-
-
-def test_a_record_keeps_the_effects(tmp_path):
-    pod = build_experiment(load_workloads(str(AWKWARD)), tmp_path).substitute("awkward-1")
-    record = json.loads(json.dumps(format_record(pod)))
-    assert read_effects(record) == pod.effects
-    assert len(pod.effects) > 10
 
 
 def test_an_old_record_has_effects_on_any_container():

@@ -17,12 +17,9 @@ from lab.core.model import Cell
 from lab.experiment.loading import read_experiment
 from lab.kubernetes.binaries.releases import Releases
 from lab.kubernetes.upstream import api_server
-from lab.manifest.workloads import CONFIG_KINDS
 from lab.stages import by_name, dry_run, quota
-from lab.tools.tryout.adhoc import build_experiment
 from lab.workload_stages.steps.actions import execute
 from tests.conftest import NEWEST
-from tests.helpers.manifests import load_workloads
 from tests.helpers.preparation import build_context
 from tests.helpers.scalars import generate_plain, generate_strings, quote, quote_for_toml
 
@@ -297,21 +294,3 @@ def test_names_in_the_bundled_templates(plain, kubectl, open_stage):
     kubectl.apply(ctx.experiment.render(priority))
     assert ctx.create_pods([pod]) == {}
     assert read_stored(plain, "pods", pod)["spec"]["priorityClassName"] == priority
-
-
-def test_lab_try(plain, kubectl, tmp_path, name):
-    pod = write_pod(name).replace("    env:\n", f"    envFrom: [{{configMapRef: {{name: {name}}}}}]\n    env:\n")
-    manifest = f"{write_config_map(name)}---\n{pod}"
-    config_map, expected = ask_kubectl(plain, manifest)
-    (tmp_path / "pod.yaml").write_text(manifest)
-    workloads = load_workloads(str(tmp_path / "pod.yaml"), extra_kinds=CONFIG_KINDS)
-    experiment = build_experiment(workloads, tmp_path, node={"real_images": True})
-    ctx = build_context(build_cluster(kubectl), experiment, lambda file, text: None)
-    for case in experiment.select_objects("class"):
-        kubectl.apply(experiment.render(case))
-    (case,) = experiment.pods
-    namespace = experiment.cases[case].namespace
-    kubectl.apply(f"apiVersion: v1\nkind: ServiceAccount\nmetadata: {{name: default, namespace: {namespace}}}\n")
-    assert ctx.create_pods([case]) == {}
-    assert read_stored(plain, "configmaps", name, namespace)["data"] == config_map["data"]
-    assert select_values(read_stored(plain, "pods", case, namespace)) == select_values(expected)

@@ -1,7 +1,7 @@
 """The lab for tests on slow nodes: `patient_lab.py SLOWDOWN ARGUMENT...`.
 
 The nodes of parallel tests starve each other, and an emulated node starves its pods. The lab would rightly answer
-"cannot tell", so these tests switch that off and give their probes time. tests/e2e/test_busy_machine.py does not.
+"cannot tell", so these tests switch that off and give their probes time. Only test_busy_machine.py does not.
 """
 
 import math

@@ -6,7 +6,6 @@ from lab.core.model import UsageError
 from lab.experiment.loading import read_experiment
 from lab.experiment.schema import Patch
 from lab.manifest.yaml_values import MAX_DEPTH
-from lab.tools.scan.runner_version import read_chart_versions
 
 
 def nest(depth, value="1"):
@@ -45,9 +44,3 @@ def test_a_template_beyond_the_limits_is_refused(tmp_path):
     (tmp_path / "manifests" / "deep.yaml.j2").write_text(nest(2 * MAX_DEPTH))
     with pytest.raises(UsageError, match="nested deeper than 200 levels"):
         read_experiment(tmp_path).render("deep")
-
-
-@pytest.mark.parametrize("text", [DEEP, CIRCULAR, "created: 2026-13-45"], ids=["deep", "circular", "date"])
-def test_an_unreadable_chart_gives_no_version(tmp_path, text):
-    (tmp_path / "Chart.yaml").write_text(text)
-    assert read_chart_versions(str(tmp_path / "values.yaml")) == set()

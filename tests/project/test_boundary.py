@@ -11,14 +11,14 @@ PROGRAM = """
 import sys
 from lab.cli.main import main
 assert main(sys.argv[1:]) == 0
-print(*(name for name in sys.modules if name.startswith("lab.")), file=sys.stderr)
+print(*(name for name in sys.modules if name.startswith(("lab.", "labtools."))), file=sys.stderr)
 """
 
 
 def list_packages(*arguments):
     command = [sys.executable, "-c", PROGRAM, *arguments]
     result = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=True)
-    return {name.split(".")[1] for name in result.stderr.splitlines()[-1].split()}
+    return {name.removeprefix("lab.").split(".")[0] for name in result.stderr.splitlines()[-1].split()}
 
 
 @pytest.mark.matrix
@@ -26,7 +26,7 @@ def list_packages(*arguments):
 def test_the_main_job_loads_only_the_harness(line):
     packages = list_packages(*line.split())
     assert "stages" in packages
-    assert packages.isdisjoint({"tools", "workload_stages"})
+    assert packages.isdisjoint({"labtools", "workload_stages"})
 
 
 @pytest.mark.exhaustive

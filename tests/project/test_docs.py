@@ -51,7 +51,7 @@ def test_every_link_has_a_target(page):
 
 
 def test_every_page_that_the_code_names_exists():
-    sources = [*find_files(ROOT, "lab/**/*.py"), ROOT / "CLAIM.md"]
+    sources = [*find_files(ROOT, "lab*/**/*.py"), ROOT / "CLAIM.md"]
     named = {name for source in sources for name in re.findall(r"(?<![\w/])docs/[\w/-]+\.md", source.read_text())}
     assert "docs/how-to/digitalocean.md" in named
     assert [name for name in named if not (ROOT / name).exists()] == []

@@ -10,13 +10,12 @@ from lab.parsers import raw_lines
 from lab.results.identity import compare
 from lab.rules import qos
 from lab.stages.common.values import declarations
-from lab.tools.reader import file_parts
 from lab.workload_stages.watch import values
 
 
 @pytest.mark.parametrize(
     "module",
-    [commas, compare, declarations, file_parts, headlines, qos, raw_lines, values],
+    [commas, compare, declarations, headlines, qos, raw_lines, values],
     ids=lambda module: module.__name__,
 )
 def test_the_examples_are_true(module):

@@ -23,7 +23,6 @@ from lab.stages.common.contract import Options
 from lab.stages.common.other_work.quiet import WaitBudget
 from lab.stages.cpu import stage as cpu
 from lab.stages.cpu.window import STEAL_DIFFERENCE
-from lab.tools.tryout.output import cgroups
 from tests.helpers.captures import EXPERIMENT, cell_of, claims
 from tests.helpers.selection import scale_examples
 from tests.stages.cpu.test_stage import CTL, EMP, load
@@ -196,14 +195,6 @@ def test_steady_steal_time_on_a_droplet_gives_a_result(cpus, last, claim):
     assert (judgement.verdict, judgement.warning, len(node.windows)) == (Verdict.HELD, "", 6)
     (note,) = node.list_notes()
     assert note.startswith("CPU steal time was 15.0%")
-
-
-def test_lab_try_shows_the_steal_time_next_to_the_cores(capsys):
-    shares = cpu.STAGE.parse(Node(steal=in_turn(0.15)).collect().raw)
-
-    cgroups._show_cpu([], [Mock(observation=shares, problem="", cell=cell_of(VERSION))])
-
-    assert "On v1.37.1, CPU steal time was 15.0%" in capsys.readouterr().out
 
 
 @pytest.mark.parametrize(("least", "verdict"), [(0.4, Verdict.HELD), (0.55, Verdict.UNKNOWN), (0.7, Verdict.FALSIFIED)])

@@ -3,20 +3,17 @@
 import json
 import re
 from dataclasses import replace
-from unittest.mock import Mock
 
 import pytest
 
 from lab.rules.expected import INIT, SIDECAR
 from lab.stages.common.admissions.records import Admission
-from lab.tools.tryout.output import advice
 from lab.workload_stages.pod_history.timeline import Event, Kind
 from lab.workload_stages.watch import stage
-from lab.workload_stages.watch.expectations import Expectations, Peers, read_expectations
+from lab.workload_stages.watch.expectations import Expectations, Peers
 from lab.workload_stages.watch.outcome import Cause, Outcome, decide
 from lab.workload_stages.watch.wording import describe_outcome
 from tests.helpers.load import starve
-from tests.helpers.manifests import load_workloads
 from tests.helpers.raw import edit_pod, read_raw
 
 WATCH = read_raw("tests/data/captures/watch/raw")
@@ -133,24 +130,6 @@ def test_a_running_init_container_comes_before_the_starvation():
 
 def test_the_deadline_of_a_job_ends_its_init_container():
     assert list_causes(read_pod(WATCH, "init-hangs"), replace(JOB, deadline_s=5)) == [Cause.DEADLINE]
-
-
-def test_a_deadline_in_exponent_form_is_applied(tmp_path):
-    pod = "{spec: {restartPolicy: Never, containers: [{name: a, image: a}]}}"
-    spec = f"{{activeDeadlineSeconds: 2.592e+06, backoffLimit: 2.0, template: {pod}}}"
-    (tmp_path / "job.yaml").write_text(f"apiVersion: batch/v1\nkind: Job\nmetadata: {{name: a}}\nspec: {spec}\n")
-    (job,) = load_workloads(str(tmp_path / "job.yaml"))
-    assert read_expectations(job) == replace(JOB, is_one_off=True, deadline_s=2_592_000, backoff_limit=2)
-
-
-def test_versions_that_differ_only_in_the_time_watched_share_a_sentence():
-    pod = read_pod(WATCH, "init-hangs")
-    answers = {}
-    for version, watched in {"v1": pod, "v2": replace(pod, end_s=pod.end_s + 2)}.items():
-        watch = Mock(pods={"a": watched}, find_growth=lambda name: {}, list_running=lambda name: {})
-        watch.find_thrashing.return_value = None
-        answers[version] = advice.PodAnswer.from_round(watch, "a", Expectations())
-    assert advice.describe("Pod a", answers).startswith("Pod a: init container setup still runs")
 
 
 def test_a_rollout_that_a_quota_stops_is_not_ready():

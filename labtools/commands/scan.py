@@ -1,0 +1,182 @@
+"""`lab scan` and the kubectl plugin: find pods that get the wrong QoS class."""
+
+from __future__ import annotations
+
+import gc
+import json
+from collections.abc import Sequence
+from typing import TYPE_CHECKING, Annotated, Literal
+
+import typer
+from rich.text import Text
+
+from lab import __version__
+from lab.core.model import EXIT_FALSIFIED, EXIT_OK, EXIT_UNKNOWN, UsageError
+from lab.terminal import console
+from lab.terminal.console import JsonOption
+from labtools import links
+from labtools.admission.versions import explain_unchecked
+from labtools.commands.options import DownloadOption, ExcludeOption, RenderOption, make_downloader
+from labtools.reader.listing import Listing
+from labtools.reader.walk import InputReader, InputSelection
+from labtools.unjudged import printing
+from labtools.unjudged.exclusions import Exclusions
+
+if TYPE_CHECKING:
+    from labtools.scan.answer import Report
+    from labtools.scan.inputs import Scan
+
+LINE_STYLES = {"affected": "red", "possible": "yellow", "fine": "green", "fix": "cyan", "plain": ""}
+ContextOption = Annotated[str | None, typer.Option("--context", help="The kubeconfig context to use.")]
+KubeconfigOption = Annotated[str | None, typer.Option("--kubeconfig", help="Path to the kubeconfig file.")]
+VersionOption = Annotated[str | None, typer.Option("--cluster-version", help="Your Kubernetes version, such as 1.36.")]
+Format = Literal["json", "yaml", "markdown", "sarif", "codequality"]
+
+
+def scan(
+    paths: Annotated[
+        list[str] | None,
+        typer.Argument(help="Files, directories, or - for standard input: manifests, Helm values, config.toml."),
+    ] = None,
+    live: Annotated[bool, typer.Option("--live", help="Scan a cluster, read-only, through kubectl.")] = False,
+    all_namespaces: Annotated[bool, typer.Option("--all-namespaces", "-A", help="All namespaces (default).")] = False,
+    namespace: Annotated[str | None, typer.Option("--namespace", "-n", help="Only this namespace.")] = None,
+    context: ContextOption = None,
+    kubeconfig: KubeconfigOption = None,
+    output: Annotated[
+        Format | None,
+        typer.Option("--output", "-o", metavar="FORMAT", help="json, yaml, markdown, sarif or codequality."),
+    ] = None,
+    as_json: JsonOption = False,
+    details: Annotated[bool, typer.Option("--details", help="Show effects, all fixes and all lists.")] = False,
+    cluster_version: VersionOption = None,
+    render: RenderOption = False,
+    download: DownloadOption = False,
+    helm: Annotated[list[str] | None, typer.Option("--helm", help="Render and scan this chart. Repeatable.")] = None,
+    values: Annotated[
+        list[str] | None,
+        typer.Option("--values", "-f", metavar="FILE", help="Values for every --helm chart; - for standard input."),
+    ] = None,
+    exclude: ExcludeOption = None,
+    templates: Annotated[bool, typer.Option("--templates", help="Also scan unrendered Helm templates.")] = False,
+    strict: Annotated[bool, typer.Option("--strict", help="Exit with 1 if anything was not evaluated.")] = False,
+    promql: Annotated[bool, typer.Option("--promql", help="Print Prometheus queries instead of scanning.")] = False,
+) -> None:
+    """Find pods that get the wrong QoS class on Kubernetes 1.34 to 1.36, and show how to fix them.
+
+    Examples:
+      lab scan . --render
+      lab scan --helm ./chart -f production.yaml
+      lab scan --live
+
+    Exit code:
+      0  not affected
+      1  affected or possibly affected
+      2  unreadable or missing input
+      3  a chart in a directory was not scanned, or a program for rendering is missing
+    """
+    from labtools.scan import formats
+    from labtools.scan.inputs import Scan
+
+    if as_json and output not in (None, "json"):
+        console.warn(f"-o {output} has no effect with --json")
+    reads_cluster = context is not None or kubeconfig is not None
+    if promql:
+        # The kubectl plugin always passes --live.
+        has_input = paths or render or download or helm or values or exclude
+        if has_input or namespace or reads_cluster or cluster_version or output or as_json:
+            raise UsageError("--promql only prints queries: use it alone")
+        typer.echo(formats.PROMQL, nl=False)
+        return
+    live = live or reads_cluster
+    if values and not helm:
+        raise UsageError("-f requires --helm; to scan the file, pass it without -f")
+    if not (paths or live or helm):
+        raise UsageError("nothing to scan: pass files, directories, - for standard input, --live or --helm CHART")
+    if "-" in (paths or ()) and "-" in (values or ()):
+        raise UsageError("standard input cannot have both manifests and values: pass one of them as a file")
+    if render and not paths:
+        console.warn("--render has no effect without files or directories")
+    # Parsed objects have no cycles, so garbage collection would only take time.
+    gc.disable()
+    if all_namespaces:
+        namespace = None
+    exclusions = Exclusions(exclude or (), [*(paths or ()), *(helm or ())])
+    links.allow([*(helm or ()), *(values or ())])
+    listing = Listing(paths or (), exclusions)
+    selection = InputSelection(
+        listing=listing, namespace=namespace, renders=render or download, downloader=make_downloader(download)
+    )
+    scanner = Scan(InputReader(selection), templates=templates, version=cluster_version)
+    if helm:
+        _add_charts(scanner, helm, values or ())
+    if live:
+        from labtools.cluster.client import ClusterReader
+
+        scanner.add_cluster(ClusterReader(context, kubeconfig, scanner.namespace))
+    report = scanner.finish()
+    printing.warn_about_unused_patterns(exclusions)
+    if as_json:
+        output = "json"
+    if output:
+        _print_document(report, output)
+        _print_remarks(report, output, details=details)
+    else:
+        _print_text(report, details=details, has_lists=details or strict)
+    exit_code = report.exit_code
+    if exit_code in (EXIT_OK, EXIT_UNKNOWN) and strict and report.account.unevaluated:
+        exit_code = EXIT_FALSIFIED
+    raise typer.Exit(exit_code)
+
+
+def _add_charts(scanner: Scan, charts: Sequence[str], values: Sequence[str]) -> None:
+    from labtools.helm.values_files import open_values
+
+    with open_values(values) as files:
+        for chart in dict.fromkeys(charts):
+            scanner.add_chart(chart, files)
+
+
+def _print_text(report: Report, *, details: bool, has_lists: bool) -> None:
+    from labtools.scan.terminal import render_lines, render_unused_values
+
+    terminal = console.output()
+    lines = list(render_lines(report, terminal.width, details=details))
+    lines += render_unused_values(report, terminal.width, details=details, has_lists=has_lists)
+    for line, style in lines:
+        terminal.print(Text(line, LINE_STYLES[style]), soft_wrap=True)
+    if has_lists:
+        printing.show_lists(report.account, details=details, has_answer=bool(report.objects))
+    else:
+        printing.show_summary(report.account, follows_list=bool(report.hits))
+
+
+def _print_remarks(report: Report, output: Format, *, details: bool) -> None:
+    """Print on standard error what a document has no place for."""
+    for line in report.format_missing_programs():
+        typer.echo(line, err=True)
+    printing.show_problems(report.account.problems, details=details)
+    if output in ("sarif", "codequality"):
+        if caveat := explain_unchecked(report.minors):
+            console.warn(caveat)
+        # SARIF has a place only for what was not evaluated, and Code Quality for nothing of this.
+        unlisted = report.account.unevaluated if output == "codequality" else []
+        if text := printing.format_last_line(unlisted, report.account):
+            typer.echo(text, err=True)
+
+
+def _print_document(report: Report, output: Format) -> None:
+    from labtools.scan import formats
+
+    if output == "yaml":
+        import yaml
+
+        typer.echo(yaml.safe_dump(report.as_json(), sort_keys=False, allow_unicode=True), nl=False)
+    elif output == "markdown":
+        typer.echo(formats.render_markdown(report))
+    elif output == "json":
+        typer.echo(json.dumps(report.as_json(), indent=2))
+    elif output == "sarif":
+        typer.echo(json.dumps(formats.render_sarif(report, __version__), indent=2))
+    else:
+        typer.echo(json.dumps(formats.render_codequality(report), indent=2))

@@ -1,0 +1,60 @@
+"""Read each chart of an input at most once."""
+
+from __future__ import annotations
+
+import functools
+import os
+import re
+
+from labtools import links
+from labtools.helm.chart import Chart
+from labtools.helm.charts import DEFAULT_FILES, find_chart, name_in_chart
+
+_PART = re.compile(r"^(?:templates|charts|files)/|\.md(?:\.gotmpl)?$")
+
+
+class Charts:
+    """The charts of an input. Each is read at most once."""
+
+    def __init__(self) -> None:
+        self.find = functools.cache(find_chart)
+        self.is_template = functools.cache(self._is_template)
+        self._opened: dict[str, Chart] = {}
+
+    def open(self, chart: str) -> Chart:
+        """Return the chart in a directory or an archive."""
+        path = os.path.normpath(chart)
+        if path not in self._opened:
+            self._opened[path] = Chart.open(path)
+        return self._opened[path]
+
+    def is_part(self, file: str, chart: str) -> bool:
+        """Return whether a file is a template, also for ``tpl``, or a subchart, the defaults or the documentation."""
+        name = name_in_chart(file, chart)
+        if name.startswith("../"):
+            return False
+        if name in DEFAULT_FILES or _PART.search(name):
+            return True
+        files = self.open(chart)
+        return files.may_read(name) and "{{" in (files.read(name) or "")
+
+    def _is_template(self, file: str) -> bool:
+        """Return whether a chart may render a file."""
+        chart = self.find(os.path.dirname(file))
+        if chart is None:
+            return False
+        if "templates" in name_in_chart(file, chart).split("/"):
+            return True
+        return os.path.basename(file) not in DEFAULT_FILES and self.is_part(file, chart)
+
+
+def find_link(folder: str) -> str | None:
+    """Return a link through which helm would leave the input, from a chart or from one of its local dependencies."""
+    if link := links.search_folder(folder):
+        return link
+    for chart, _ in Chart.open(folder).walk():
+        repositories = [] if chart.is_packed else [str(entry.get("repository")) for entry in chart.declared]
+        for path in (name.removeprefix("file://") for name in repositories if name.startswith("file://")):
+            if link := links.search_folder(os.path.join(chart.location.file, path)):
+                return link
+    return None

@@ -1,0 +1,97 @@
+"""List the objects that a chart renders with each of its values."""
+
+from __future__ import annotations
+
+import os
+import re
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+
+from lab.core.formatting import group_pairs
+from labtools.helm.chart import Location
+from labtools.helm.chart_output import is_excluded
+from labtools.helm.charts import CHART_FILE
+from labtools.helm.versions import split_by_template
+from labtools.reader.charts import ChartInput
+from labtools.reader.objects import list_parts, read_rendered
+from labtools.reader.parts import DeployedUnit, Fit, ObjectPart, Part, Role, digest_object
+from labtools.reader.rendering import ChartRendering
+from labtools.reader.walk import InputSelection, add_keys
+from labtools.unjudged.gaps import Unjudged
+
+_CRD = re.compile(r"(?:charts/[^/]+/)*crds/")
+
+
+def add_parts(renderings: Sequence[ChartRendering], selection: InputSelection) -> list[ChartRendering]:
+    """Return the renderings of one chart with their parts. The defaults come first.
+
+    An object names the first one with the same content as its original. An object of the defaults is only a base if
+    deployed values render it differently, because the defaults can be placeholders.
+
+    If ``values-dev.yaml`` and ``values-prod.yaml`` give the same Service, both are judged. The output shows the first,
+    which has the second file in ``repeated_with``.
+
+    If the defaults give an Ingress the host ``SET_ME`` and ``values-prod.yaml`` replaces it, the first Ingress is a
+    base, which need not be valid alone. It counts as deployed if ``values-dev.yaml`` renders it unchanged.
+    """
+    first: dict[tuple[str, bytes], ObjectPart] = {}
+    changed = set()
+    repeated = set()
+    lists: list[list[Part]] = [list(_list_parts(rendering, selection)) for rendering in renderings]
+    for parts in lists:
+        for index, part in enumerate(parts):
+            if isinstance(part, Unjudged):
+                continue
+            original = first.setdefault((part.item.file, digest_object(part.value)), part)
+            if original.unit != part.unit:
+                parts[index] = replace(part, original=original.key)
+            if part.unit.values and part.role is Role.DEPLOYED:
+                if part.unit.fit in (Fit.CERTAIN, Fit.LIKELY):
+                    repeated.add(original.key)
+                if original is part:
+                    changed.add((part.item.file, part.group_kind))
+    for index, part in enumerate(lists[0]):
+        if isinstance(part, ObjectPart) and (part.item.file, part.group_kind) in changed and part.key not in repeated:
+            lists[0][index] = replace(part, role=Role.BASE)
+    _add_repetitions(lists)
+    return [replace(rendering, parts=parts) for rendering, parts in zip(renderings, lists, strict=True)]
+
+
+def _add_repetitions(lists: Sequence[list[Part]]) -> None:
+    """Give each original the values files of its copies."""
+    objects = [part for parts in lists for part in parts if isinstance(part, ObjectPart)]
+    files = group_pairs((part.original, part.unit.values) for part in objects if part.original)
+    for parts in lists:
+        for index, part in enumerate(parts):
+            if isinstance(part, ObjectPart) and part.key in files:
+                parts[index] = replace(part, repeated_with=tuple(files[part.key]))
+
+
+def _list_parts(rendering: ChartRendering, selection: InputSelection) -> Iterator[Part]:
+    chart, variant, *_ = rendering.job
+    unit = DeployedUnit(
+        name=f"{chart.folder} with {variant.name}" if variant.files else chart.folder,
+        folder=chart.folder,
+        is_rendered=True,
+        is_chart=True,
+        workload_sources=frozenset([os.path.realpath(chart.folder)]),
+        settings=(*(file.name for file in variant.files), chart.chart.location.join("values.yaml").name),
+        values="" if variant.files == tuple(selection.values) else variant.name,
+        fit=variant.fit,
+    )
+    for template, texts in sorted(group_pairs(split_by_template(rendering.output)).items()):
+        location = _locate(chart, template)
+        is_read_as_written = _CRD.match(template) and not location.member and selection.listing.has(location.file)
+        if not (is_read_as_written or is_excluded(location, selection.listing.exclusions)):
+            documents = [document for text in texts for document in read_rendered(text, location.name)]
+            keyed = add_keys(documents, f"{unit.name}: {template}")
+            yield from list_parts(keyed, unit, variant.role, selection.namespace)
+
+
+def _locate(chart: ChartInput, template: str) -> Location:
+    """Return where a file of helm's output comes from. A subchart can have an alias, and can be an archive."""
+    for part, path in sorted(chart.chart.walk(), key=lambda entry: -len(entry[1])):
+        prefix = "".join(f"charts/{dependency.name}/" for dependency in path)
+        if template.startswith(prefix):
+            return part.location.join(template.removeprefix(prefix))
+    return chart.chart.location.join(CHART_FILE)

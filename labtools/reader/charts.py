@@ -1,0 +1,252 @@
+"""Find the charts of an input, and the values with which each of them is rendered."""
+
+from __future__ import annotations
+
+import functools
+import os
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from pathlib import Path
+
+from lab.core.model import UsageError
+from lab.core.texts import format_file_name
+from lab.manifest.read import identify_file
+from labtools.external.programs import ToolFailure, ToolResult
+from labtools.helm.chart import Chart
+from labtools.helm.charts import CHART_FILE, name_in_chart
+from labtools.helm.dependencies import ChartDownloader
+from labtools.helm.known_charts import Charts
+from labtools.helm.values_files import ValuesFile
+from labtools.links import read_if_possible
+from labtools.reader.chart_files import find_innermost_chart, is_replaced_by_chart
+from labtools.reader.fits import rate_fits
+from labtools.reader.listing import ListedFile, Listing
+from labtools.reader.objects import has_top_level_object
+from labtools.reader.parts import Fit, Role
+from labtools.reader.values import find_values_gap, has_key_of, has_values_name, is_template, list_values_files
+from labtools.unjudged.gaps import VALUES_FILE, Gap, Unjudged
+
+_TRIAL_FOLDERS = ("ci/", "example", "test")
+"""The values in these directories of a chart only try it out."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Variant:
+    """The values of one rendering. Without files, they are the defaults."""
+
+    files: tuple[ValuesFile, ...] = ()
+    role: Role = Role.DEPLOYED
+    fit: Fit = Fit.CERTAIN
+
+    @property
+    def name(self) -> str:
+        """How an entry names them."""
+        return ", ".join(file.name for file in self.files)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ChartInput:
+    """A chart, and its renderings."""
+
+    folder: str
+    chart: Chart
+    variants: Sequence[Variant]
+    failure: ToolResult | None = None
+    """That of the download of its dependencies."""
+    is_subchart: bool = False
+    """Whether it lies in ``charts`` of another chart of the input, whose rendering has the pods that are deployed."""
+
+
+@dataclass
+class FoundCharts:
+    """The charts of an input, and the files that belong to them."""
+
+    inputs: list[ChartInput] = field(default_factory=list)
+    gaps: list[Unjudged] = field(default_factory=list)
+    files: set[object] = field(default_factory=set)
+    """The identities of the files for which the rendering of a chart stands."""
+    data: set[object] = field(default_factory=set)
+    """The plain manifests that a template may read, and that are also read as they are written."""
+
+    def add_gap(self, path: str, gap: Gap) -> None:
+        """Name a values file that is not rendered. One beside several charts is named once."""
+        part = Unjudged(gap, format_file_name(path), VALUES_FILE)
+        self.files.add(identify_file(path))
+        if part not in self.gaps:
+            self.gaps.append(part)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ChartFinder:
+    """Finds the charts of which a listing has a part.
+
+    If it ``is_exhaustive``, a chart is rendered with its defaults and with each file that :mod:`.values` finds for it.
+    A subchart is also rendered alone, as the base of a kustomization is built alone.
+
+    The ``values`` of ``-f`` replace all those renderings, and the other values files are named as unused. But if they
+    have keys of the chart ``agent`` and none of ``shop``, then ``shop`` is still rendered with its values files.
+    """
+
+    listing: Listing
+    known: Charts
+    values: Sequence[ValuesFile]
+    downloader: ChartDownloader | None
+    is_exhaustive: bool
+
+    def find(self) -> FoundCharts:
+        """Return the charts with their values, and the files that belong to them."""
+        found = FoundCharts()
+        chart_files = [path for path, _ in self.listing.files.values() if os.path.basename(path) == CHART_FILE]
+        whole = [Path(os.path.normpath(path)).parent for path in chart_files]
+        nested = [str(folder) for folder in whole if folder.parent.name == "charts" and folder.parent.parent in whole]
+        outermost = [str(folder) for folder in whole if str(folder) not in nested]
+        charts = self._open(self._list_folders(outermost, found))
+        _require_values(self.values, has_chart=bool(charts))
+        subcharts = self._open(nested) if self.is_exhaustive else {}
+        included = {os.path.realpath(folder) for folder in subcharts}
+        for chart in charts.values():
+            included.update(os.path.realpath(part.location.file) for part, path in chart.walk() if path)
+        overridden = self._list_overridden(charts)
+        for folder, chart in (charts | subcharts).items():
+            is_subchart = folder not in charts
+            role = Role.BASE if os.path.realpath(folder) in included else Role.DEPLOYED
+            variants = [Variant(files=() if is_subchart else tuple(self.values), role=role)]
+            deployed_with = self.known.find(folder) if is_subchart else folder
+            if deployed_with in overridden:
+                self._add_unused_values(folder, chart, found)
+                if is_subchart:
+                    continue
+            elif self.is_exhaustive:
+                variants += self._list_variants(folder, chart, found)
+            found.files.update(identify_file(file.path) for variant in variants for file in variant.files)
+            failure = download_dependencies(chart, self.downloader)
+            entry = ChartInput(folder=folder, chart=chart, variants=variants, failure=failure, is_subchart=is_subchart)
+            found.inputs.append(entry)
+        found.inputs = _rate_guesses(found.inputs)
+        self._account_for_values(found)
+        return found
+
+    def _account_for_values(self, found: FoundCharts) -> None:
+        """Name the values files of the input that are likely for no chart, and no others."""
+        variants = [variant for entry in found.inputs for variant in entry.variants]
+        for variant in variants:
+            if variant.fit is Fit.UNLIKELY and self.listing.has(variant.files[0].path):
+                found.add_gap(variant.files[0].path, Gap.VALUES_UNUSED)
+        used = {variant.name for variant in variants if variant.fit is not Fit.UNLIKELY}
+        found.gaps = [part for part in found.gaps if part.file not in used]
+
+    def _open(self, folders: Sequence[str]) -> dict[str, Chart]:
+        """Return the charts in some directories, without libraries, excluded ones and those with a leaving link."""
+        charts = {}
+        for folder in folders:
+            chart = self.known.open(folder)
+            is_excluded = self.listing.exclusions.exclude(os.path.join(folder, CHART_FILE))
+            if not (chart.is_library or is_excluded or self.listing.find_link(folder)):
+                charts[folder] = chart
+        return charts
+
+    def _list_folders(self, outermost: Sequence[str], found: FoundCharts) -> list[str]:
+        """Return the ``outermost`` charts and those of which the input has only a part. Add their files to ``found``.
+
+        If the input is only a subchart, an exhaustive reading also renders its parent, whose values it gets.
+        """
+        folders = {os.path.realpath(folder): folder for folder in outermost}
+        prefixes = tuple(os.path.abspath(folder) + os.sep for folder in outermost)
+        for key, listed in self.listing.files.items():
+            folder = self.known.find(os.path.dirname(listed.path)) if listed.path != "-" else None
+            if folder is None:
+                continue
+            if is_replaced_by_chart(listed, folder, self.known):
+                found.files.add(key)
+            elif self._is_data(listed, folder):
+                found.data.add(key)
+            elif not (self.known.is_part(listed.path, folder) or self._is_named_values(listed)):
+                continue
+            if self.is_exhaustive or not os.path.abspath(listed.path).startswith(prefixes):
+                folders.setdefault(os.path.realpath(folder), os.path.normpath(folder))
+        return list(folders.values())
+
+    def _is_data(self, listed: ListedFile, folder: str) -> bool:
+        folder = find_innermost_chart(listed.path, folder)
+        name = name_in_chart(listed.path, folder)
+        return not (listed.named or name.startswith("crds/")) and self.known.open(folder).may_read(name)
+
+    def _is_named_values(self, listed: ListedFile) -> bool:
+        if not (self.is_exhaustive and listed.named and has_values_name(listed.path)):
+            return False
+        return not has_top_level_object(read_if_possible(listed.path))
+
+    def _list_overridden(self, charts: Mapping[str, Chart]) -> list[str]:
+        """Return the charts that get only the values of ``-f``: those with one of their keys, or else all."""
+        if not self.values:
+            return []
+        matching = []
+        for folder, chart in charts.items():
+            if any(has_key_of(file.path, chart) for file in self.values):
+                matching.append(folder)
+        return matching or list(charts)
+
+    def _add_unused_values(self, folder: str, chart: Chart, found: FoundCharts) -> None:
+        for path in self._list_other_values(folder, chart):
+            if self.listing.has(path):
+                found.add_gap(path, Gap.VALUES_UNUSED)
+
+    def _list_other_values(self, folder: str, chart: Chart) -> list[str]:
+        """Return the values files of a chart that are neither excluded nor passed with ``-f``."""
+        passed = {identify_file(file.path) for file in self.values}
+        paths = [path for path in list_values_files(folder, chart) if identify_file(path) not in passed]
+        return [path for path in paths if not self.listing.exclusions.exclude(path)]
+
+    def _list_variants(self, folder: str, chart: Chart, found: FoundCharts) -> list[Variant]:
+        """Return a variant for each values file with which a chart can be rendered."""
+        variants = []
+        for path in self._list_other_values(folder, chart):
+            name = name_in_chart(path, folder)
+            if gap := find_values_gap(path, name, chart, self.listing):
+                found.add_gap(path, gap)
+                continue
+            fit = Fit.LIKELY if name.startswith("../") else Fit.CERTAIN
+            if fit is Fit.LIKELY and is_template(read_if_possible(path)):
+                continue
+            role = Role.BASE if name.startswith(_TRIAL_FOLDERS) else Role.DEPLOYED
+            variants.append(Variant(files=(ValuesFile(format_file_name(path), path),), role=role, fit=fit))
+        return variants
+
+
+def _rate_guesses(inputs: Sequence[ChartInput]) -> list[ChartInput]:
+    """Return the charts with the fit of each guess.
+
+    Of equal objects, the first is shown. So the defaults are followed by the deployed values, the most certain first.
+    """
+    candidates: dict[ValuesFile, dict[str, Chart]] = {}
+    for entry in inputs:
+        for variant in entry.variants[1:]:
+            candidates.setdefault(variant.files[0], {})[entry.folder] = entry.chart
+    rate = functools.cache(lambda file: rate_fits(file.path, candidates[file]))
+    rated = []
+    for entry in inputs:
+        first, *others = entry.variants
+        for index, variant in enumerate(others):
+            if variant.fit is not Fit.CERTAIN:
+                others[index] = replace(variant, fit=rate(variant.files[0])[entry.folder])
+        others.sort(key=lambda variant: (variant.role is Role.BASE, variant.fit.value))
+        rated.append(replace(entry, variants=[first, *others]))
+    return rated
+
+
+def download_dependencies(chart: Chart, downloader: ChartDownloader | None) -> ToolResult | None:
+    """Return None once a chart has the dependencies that it lacked, or else the failure of their download."""
+    try:
+        if downloader:
+            downloader.complete(chart)
+    except ToolFailure as failure:
+        return failure.result
+    return None
+
+
+def _require_values(values: Sequence[ValuesFile], *, has_chart: bool) -> None:
+    if values and not has_chart:
+        raise UsageError("-f has the values of a chart, but the input has no chart; pass a manifest without -f")
+    for file in values:
+        if not os.path.exists(file.path):
+            raise UsageError(f"-f {format_file_name(file.name)}: there is no such file")

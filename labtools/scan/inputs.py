@@ -1,0 +1,328 @@
+"""Scan files, directories, standard input, charts and clusters into one report."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import replace
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+from lab.core.model import UsageError
+from lab.core.version import parse_minor
+from lab.manifest.podspecs import search
+from lab.manifest.read import (
+    PARTIAL_SUFFIXES,
+    SUFFIXES,
+    TERRAFORM,
+    Item,
+    KeyPath,
+    Problem,
+    SourceText,
+    read,
+)
+from lab.manifest.workloads import ContextObject, Workload, get_mapping, get_namespace, is_built_in
+from lab.rules.validation import find_field_errors
+from labtools.fragments import EMBEDDED, RELEVANT
+from labtools.helm.charts import CHART_FILE
+from labtools.pods.finder import PodFinder
+from labtools.pods.origins import HELM
+from labtools.pods.recorder import describe_problem
+from labtools.reader.walk import InputReader, InputSelection, InputText
+from labtools.scan.answer import Report
+from labtools.scan.cure import POLICY
+from labtools.scan.diagnosis import ScanDiagnosis, format_title
+from labtools.scan.gitlab.config import Runner, is_toml, may_configure_runners, read_runners
+from labtools.scan.pods import PodDiagnoses
+from labtools.scan.templates import diagnose_template
+from labtools.scan.terraform import find_runner_version, split_heredocs
+from labtools.scan.unapplied import mark_possible_if_unapplied
+from labtools.unjudged.gaps import CHART, Gap, Unjudged
+
+if TYPE_CHECKING:
+    from labtools.cluster.client import ClusterReader
+    from labtools.helm.values_files import ValuesFile
+    from labtools.scan.named_charts import NamedChart
+
+AFFECTED_MINORS = (34, 35, 36)
+
+
+class Scan:
+    """Accumulates the diagnoses of several inputs, starting with files, directories and standard input."""
+
+    def __init__(self, reader: InputReader, *, templates: bool = False, version: str | None = None) -> None:
+        self._reader = reader
+        self._selection = reader.selection
+        self.namespace = namespace = reader.selection.namespace
+        minor = None if version is None else parse_minor(version)
+        self._minors = AFFECTED_MINORS if minor is None else (minor,)
+        self._finder = PodFinder(reader, "scan", versions=[f"1.{number}.0" for number in self._minors])
+        self.report = Report(minor=minor, namespace=namespace, account=self._finder.account)
+        self._templates = templates
+        self._pods = PodDiagnoses(self._finder, self.report)
+        self._named: dict[str, NamedChart] = {}
+        for source in self._finder.open():
+            self.add_text(source.text, source.file, source.named)
+        self._plain: list[ScanDiagnosis] = []
+        """What a scan without rendering finds in the files. No rendering replaces a pipe."""
+        if self._finder.rendering and any(unit.outputs for unit in self._finder.rendering.units):
+            files = InputSelection(listing=reader.listing.drop_streams(), namespace=namespace)
+            plain = Scan(InputReader(files, known_charts=reader.known_charts), templates=templates, version=version)
+            self._plain = plain.finish(is_final=False).diagnoses
+
+    def add_text(self, text: str, file: str, named: bool = True) -> None:
+        """Scan a file's content. Its errors are harmless, unless it is ``named`` or may contain a pod."""
+        name = file.lower()
+        is_terraform = name.endswith(TERRAFORM)
+        is_part = name.endswith(PARTIAL_SUFFIXES) and not may_configure_runners(text, file)
+        if is_terraform:
+            texts = self._split_terraform(text, file)
+        elif not named and not self._is_worth_reading(file, is_part=is_part):
+            if self._skip_text(text, file):
+                self.report.files += 1
+            return
+        else:
+            texts = [SourceText(text)]
+            if is_toml(file) and not may_configure_runners(text, file):
+                self._skip_text(text, file)
+        if named or texts:
+            self.report.files += 1
+
+        source = InputText(text, file, named)
+        if is_part:
+            cause = "part of a template: use --templates to scan it unrendered"
+            self._add_problem(Problem(file, 1, cause, SourceText(text)), source, is_part=True)
+            return
+        has_entries = False
+        for part in texts:
+            for entry in self._parse(part, file):
+                has_entries = True
+                if isinstance(entry, Item):
+                    self._add_object(entry)
+                else:
+                    self._add_problem(entry, source, is_part=False)
+        if not (has_entries or is_terraform or may_configure_runners(text, file)):
+            self._finder.skip_scalars(text, file)
+
+    def _skip_text(self, text: str, file: str) -> bool:
+        """Account for text that is not parsed. If it is a template, check its lines and return True."""
+        is_template = self._finder.skip_text(text, file)
+        if is_template:
+            self._add_template(SourceText(text), file)
+        return is_template
+
+    def _split_terraform(self, text: str, file: str) -> list[SourceText]:
+        """Return the heredocs to scan, and account for the rest of a Terraform file."""
+
+        def is_wanted(heredoc: str) -> bool:
+            return "apiVersion:" in heredoc or may_configure_runners(heredoc, file)
+
+        heredocs, rest = split_heredocs(text, is_wanted)
+        self._skip_text(rest, file)
+        if version := find_runner_version(text):
+            self._pods.gitlab.versions[file, None].add(version)
+        return heredocs
+
+    def _is_worth_reading(self, file: str, *, is_part: bool) -> bool:
+        """Return whether to scan a file that was found in a directory."""
+        if not file.lower().endswith(SUFFIXES):
+            return False
+        return not is_part or self._reads_template(file)
+
+    def _add_problem(self, problem: Problem, source: InputText, *, is_part: bool) -> None:
+        """Scan text that cannot be parsed as a template if that is allowed, or else report it."""
+        is_allowed = (problem.is_template or is_part) and self._reads_template(source.file)
+        is_strict = source.named and not self._templates
+        is_template = is_allowed or self._finder.is_unrendered(problem, source._replace(named=is_strict))
+        if problem.source is None or not is_template:
+            self._finder.add_error(problem, source)
+            return
+        self.report.objects += 1
+        advice = "; for a definite answer: lab scan --helm CHART -f values.yaml"
+        self._add_template(problem.source, source.file, advice)
+        if is_part or not RELEVANT.search(source.text):
+            self._finder.skip_text(problem.source.text, source.file)
+        else:
+            self._finder.skip_template_text(problem.source.text, source.file)
+
+    def _reads_template(self, file: str) -> bool:
+        return self._templates or self._finder.is_chart_template(file)
+
+    def add_chart(self, chart: str, values: Sequence[ValuesFile]) -> None:
+        """Render a Helm chart and scan the output."""
+        from labtools.scan.named_charts import NamedChart
+
+        named = NamedChart(chart, values, self._minors, self._selection)
+        if named.refusal:
+            self.report.account.add(Unjudged(Gap.PARTLY_READ, chart, error=named.refusal))
+        file = f"{HELM}{chart}"
+        self._named[file] = named
+        self._finder.scopes.origins.add_named(file)
+        self.add_text(named.manifests, file)
+        for entry in named.list_unevaluated():
+            self.report.account.add(entry)
+
+    def add_cluster(self, cluster: ClusterReader) -> None:
+        """Scan the pods and workloads of a cluster."""
+        from labtools.cluster.client import KubectlError
+
+        # The cluster's version and policy do not apply to manifests.
+        self._pods.resolve()
+        self.report.live = True
+        self.report.flags = tuple(cluster.flags)
+        try:
+            self.report.minor = parse_minor(cluster.get_version())
+            ranges = cluster.list_limit_ranges()
+        except KubectlError as error:
+            self.report.account.add_error("cluster", None, str(error))
+            return
+        self._pods.cluster_ranges = {name: list(entries) for name, entries in ranges.items()}
+        self.report.cured = 34 <= self.report.minor <= 36 and cluster.has_policy(POLICY, self.report.minor)
+        for item in cluster.list_items():
+            if isinstance(item, Unjudged):
+                self.report.account.add(item)
+                continue
+            namespace = str(get_mapping(item.value, "metadata").get("namespace"))
+            context = tuple(ranges.get(namespace, ()))
+            owners = cluster.get_owners(item.value)
+            self._add_item(item, context, live=True, owners=owners)
+
+    def finish(self, *, is_final: bool = True) -> Report:
+        """Apply the LimitRanges and GitLab Runner versions from all inputs, and return the report."""
+        self.report.diagnoses = self._pods.finish()
+        if self._finder.rendering or self._named:
+            # A scan that renders nothing imports none of the code for that.
+            from labtools.scan.rendered import RenderedFindings
+            from labtools.scan.values_files import scan_values_files
+
+            scans = scan_values_files(self._reader, self._minors) if self._finder.rendering else []
+            RenderedFindings(self._finder, self.report, self._named).complete(self._plain, scans)
+        if is_final:
+            self.report.diagnoses = [
+                mark_possible_if_unapplied(entry, self._finder, self.report.minor) for entry in self.report.diagnoses
+            ]
+        self.report.runners = len(self._pods.gitlab.runners)
+        # A LimitRange matters only next to pod-level resources.
+        if self.report.diagnoses and self._finder.scopes.objects:
+            for place in self._pods.places:
+                self._finder.place(*place)
+            self._finder.skip_context()
+        self.report.account.discard(lambda entry: not self._may_hide_findings(entry))
+        self.report.has_unseen_chart = any(map(self._is_unseen_chart, self.report.account.unevaluated))
+        return self.report
+
+    def _is_unseen_chart(self, entry: Unjudged) -> bool:
+        """A hook passes single files of a chart, which do not ask about the whole of it."""
+        if entry.noun != CHART or not (
+            entry.gap is Gap.LINK or (entry.gap is Gap.NOT_RENDERED and not self._templates)
+        ):
+            return False
+        folders = filter(os.path.isdir, self._finder.listing.paths)
+        chart = Path(entry.file).resolve()
+        is_named = any(chart.is_relative_to(Path(folder).resolve()) for folder in folders)
+        return is_named and not self._finder.exclusions.exclude(os.path.join(entry.file, CHART_FILE))
+
+    def _may_hide_findings(self, entry: Unjudged) -> bool:
+        """Return whether input that the finder did not evaluate matters to a scan."""
+        if entry.gap is Gap.ADMISSION or self._pods.gitlab.has_evaluated(entry):
+            return False
+        if entry.gap is Gap.SCOPE:
+            return entry.subject is not None and entry.subject.kind == "LimitRange"
+        if entry.noun == CHART:
+            rendered = [os.path.realpath(file.removeprefix(HELM)) for file in self._named]
+            return os.path.realpath(entry.file) not in rendered
+        return True
+
+    def _parse(
+        self, text: SourceText, file: str, namespace: str | None = None, parent: Item | None = None, path: KeyPath = ()
+    ) -> Iterable[Item | Problem]:
+        """Return the objects of a text. If it is a runner configuration, record its runners instead."""
+        objects = read(text, file, parent, path)
+        if not may_configure_runners(text.text, file):
+            # Other TOML has nothing to do with Kubernetes.
+            return () if is_toml(file) else objects
+        parsed = list(objects)
+        if any(isinstance(entry, Item) for entry in parsed):
+            return parsed
+        runners = list(read_runners(text, file, namespace, list(_walk_parents(parent))))
+        if not is_toml(file) and _is_likely_yaml(parsed, runners):
+            return parsed
+        if runners and parent is None:
+            self.report.objects += 1
+        for entry in runners:
+            if isinstance(entry, Runner):
+                self._pods.gitlab.runners.append(entry)
+            else:
+                self.report.account.add(describe_problem(entry))
+        return ()
+
+    def _add_object(self, item: Item) -> None:
+        """Scan an object of a file, and account for what that leaves open."""
+        if not self._finder.scopes.is_selected(item.file, get_namespace(item.value)):
+            self.report.other_namespaces += 1
+            return
+        before = self._pods.count + len(self._pods.gitlab.runners)
+        matches = self._add_item(item)
+        is_evaluated = self._pods.count + len(self._pods.gitlab.runners) > before
+        for workload in self._finder.account_for(item, matches, is_evaluated=is_evaluated):
+            if not _is_written(workload):
+                continue
+            for error in find_field_errors(workload.spec):
+                line = item.line((*workload.path, *error.path))
+                self._finder.recorder.add_field(item, line, error.text)
+
+    def _add_item(self, item: Item, context: tuple[ContextObject, ...] = (), **options: Any) -> list[Workload]:
+        """Diagnose an object's pod specs and embedded strings. Return the former."""
+        namespace = get_namespace(item.value)
+        workloads = []
+        if item.parent is None:
+            self.report.objects += 1
+        try:
+            for match in search(item):
+                if isinstance(match, Workload):
+                    workloads.append(match)
+                    workload = replace(match, context=context) if context else match
+                    self._pods.add_workload(workload, namespace, **options)
+                else:
+                    path, text = match
+                    self._add_embedded(item, path, text, namespace)
+        except UsageError as error:
+            self.report.account.add_error(item.file, item.line(), str(error))
+        return workloads
+
+    def _add_embedded(self, item: Item, path: KeyPath, text: str, namespace: str | None) -> None:
+        """Scan a string in an object, which may be a runner configuration, a manifest, a script or a template."""
+        if not EMBEDDED.search(text):
+            return
+        for entry in self._parse(item.extract(path, text), item.file, namespace, item, path):
+            if isinstance(entry, Item):
+                if self._finder.scopes.is_selected(entry.file, get_namespace(entry.value)):
+                    self._add_item(entry)
+            elif entry.source is not None:
+                self._add_template(entry.source, item.file, namespace=namespace, inside=format_title(item.value))
+
+    def _add_template(self, text: SourceText, file: str, advice: str = "", **place: Any) -> None:
+        for hit in diagnose_template(text, file):
+            self._pods.add(replace(hit, note=f"{hit.note}{advice}", **place))
+
+
+def _is_written(workload: Workload) -> bool:
+    """Return whether a pod spec has a known schema that no API server has checked yet."""
+    return "uid" not in workload.metadata and is_built_in(workload.owner)
+
+
+def _walk_parents(item: Item | None) -> Iterator[Any]:
+    while item is not None:
+        yield item.value
+        item = item.parent
+
+
+def _is_likely_yaml(from_yaml: Sequence[Any], from_toml: Sequence[Any]) -> bool:
+    """Return whether both parsers failed and YAML failed on a later line, which makes it the likelier format."""
+    if not from_yaml or not from_toml:
+        return False
+    yaml_error = from_yaml[0]
+    toml_error = from_toml[0]
+    if not isinstance(yaml_error, Problem) or not isinstance(toml_error, Problem):
+        return False
+    return (yaml_error.line or 0) > (toml_error.line or 0)

@@ -1,0 +1,157 @@
+"""Complete the findings in the output of helm and Kustomize: their lines, and what other values would render."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from contextlib import ExitStack
+from functools import partial
+from pathlib import Path
+
+from lab.manifest.read import format_argument
+from labtools.helm.chart import Chart
+from labtools.helm.charts import name_in_chart
+from labtools.pods.finder import PodFinder
+from labtools.reader.chart_files import list_unpacked_charts
+from labtools.reader.values import list_values_files
+from labtools.scan import carryover, markers
+from labtools.scan.answer import Report
+from labtools.scan.diagnosis import TEMPLATE, ScanDiagnosis, adjust_to_cluster
+from labtools.scan.named_charts import NamedChart
+from labtools.scan.other_values import OtherValues, try_all
+from labtools.scan.templates import diagnose_chart, locate_in_chart
+from labtools.scan.unapplied import is_finding
+from labtools.scan.values_files import ValuesScan
+from labtools.unjudged.gaps import Gap, Unjudged
+
+
+class RenderedFindings:
+    """Changes the diagnoses of a report. ``named`` has the charts of ``--helm``, by the name of their output."""
+
+    def __init__(self, finder: PodFinder, report: Report, named: Mapping[str, NamedChart]) -> None:
+        self._finder = finder
+        self._report = report
+        self._named = named
+
+    def complete(self, plain: Sequence[ScanDiagnosis], scans: Sequence[ValuesScan]) -> None:
+        """Locate the findings, and add the possible ones. ``plain`` is what a scan without rendering finds."""
+        self._locate_named_findings()
+        self._keep_plain_findings(plain)
+        charts = dict(self._finder.rendering.charts) if self._finder.rendering else {}
+        charts |= {named.name: named.output for named in self._named.values() if not named.has_values}
+        self._report.default_charts = len(charts.keys() - {scan.folder for scan in scans})
+        reached = self._try_other_values()
+        self._add_findings([finding for scan in scans for finding in scan.findings])
+        used = {scan.file for scan in scans}
+        for name, output in charts.items():
+            for folder, chart in list_unpacked_charts(name, output.chart).items():
+                self._add_unused_values(folder, chart)
+        self._report.account.discard(
+            lambda entry: entry.gap in (Gap.VALUES_UNUSED, Gap.TEMPLATE) and entry.file in used
+        )
+        self._report.account.discard(lambda entry: entry.gap is Gap.DISABLED and (entry.file, entry.title) in reached)
+
+    def _add_findings(self, findings: Sequence[ScanDiagnosis]) -> None:
+        """Add the findings of values files, in place of weaker diagnoses of the same pod or the same line."""
+        report = self._report
+        for finding in findings:
+            finding = adjust_to_cluster(finding, report.minor)
+            same = [entry for entry in report.diagnoses if _is_about_same(entry, finding)]
+            if all(_rate_certainty(entry) < _rate_certainty(finding) for entry in same):
+                report.diagnoses = [*(entry for entry in report.diagnoses if entry not in same), finding]
+                report.specs += not any(entry.template and not entry.note for entry in same)
+
+    def _add_unused_values(self, name: str, chart: Chart) -> None:
+        """Record the values files of a chart that are in it or in the input, unless they have an entry."""
+        report = self._report
+        listed = {entry.file for entry in report.account.unevaluated}
+        flags = [f"--namespace={report.namespace}"] if report.namespace else []
+        flags += [f"--cluster-version=1.{minor}" for minor in report.minors]
+        for file in sorted(list_values_files(name, chart), key=Path):
+            is_outside = name_in_chart(file, name).startswith("../") and not self._finder.listing.has(file)
+            if not (is_outside or file in listed or self._finder.exclusions.exclude(file)):
+                command = shlex.join(["lab", "scan", *flags, f"--helm={format_argument(name)}", f"--values={file}"])
+                report.account.add(Unjudged(Gap.VALUES_UNUSED, file, "values file", command=command))
+
+    def _locate_named_findings(self) -> None:
+        if not self._named:
+            return
+        for index, diagnosis in enumerate(self._report.diagnoses):
+            if named := self._named.get(diagnosis.file):
+                self._report.diagnoses[index] = locate_in_chart(diagnosis, named.output)
+        rendered = {line for diagnosis in self._report.diagnoses if diagnosis.affected for line in diagnosis.sources}
+        self._report.diagnoses = [
+            entry for entry in self._report.diagnoses if entry.reason != TEMPLATE or entry.location not in rendered
+        ]
+
+    def _keep_plain_findings(self, plain: Sequence[ScanDiagnosis]) -> None:
+        """Rendering only adds knowledge, so what it cannot refute remains a possible finding."""
+        rendering = self._finder.rendering
+        if rendering is None:
+            return
+        diagnoses = []
+        for diagnosis in markers.locate_in_builds(self._report.diagnoses, plain, rendering):
+            unit = rendering.find_origin(diagnosis.file)
+            if unit and unit.chart:
+                diagnosis = locate_in_chart(diagnosis, unit.chart)
+            diagnoses.append(carryover.mark_possible_by_defaults(diagnosis, rendering, self._report.minor))
+        self._report.diagnoses = [*diagnoses, *carryover.carry_over(plain, diagnoses, rendering)]
+
+    def _try_other_values(self) -> set[tuple[str, str]]:
+        """Add what helm renders with other values than the defaults. That replaces the check of a chart's lines.
+
+        Return the file and the member of each template that other values have rendered.
+        """
+        with ExitStack() as stack:
+            trials = dict(self._prepare_trials(stack))
+            try_all(list(trials))
+            for chart, files in trials.items():
+                self._add_trial_findings(chart, files)
+        templates = {entry.location for chart in trials for entry in chart.defaults.templates.values()}
+        unreached = {location for chart in trials for location in chart.list_unreached()}
+        return {(location.name, location.member) for location in templates - unreached}
+
+    def _prepare_trials(self, stack: ExitStack) -> Iterator[tuple[OtherValues, Collection[str]]]:
+        """Yield the trials of each chart without values of the user, and the files that its output is read as."""
+        for file, named in self._named.items():
+            if not named.has_values:
+                yield named.prepare_trials(stack), [file]
+        units = self._finder.rendering.units if self._finder.rendering else []
+        for unit in units:
+            if unit.chart:
+                yield OtherValues(unit.chart, partial(self._finder.has_template, unit.root)), unit.outputs
+
+    def _add_trial_findings(self, chart: OtherValues, files: Collection[str]) -> None:
+        known = [entry for entry in self._report.diagnoses if entry.file in files and entry.template]
+        entries = chart.conclude(known, self._finder.exclusions)
+        replaced = {diagnosis.location for *_, diagnosis in diagnose_chart(chart.defaults.chart)}
+        kept = [entry for entry in self._report.diagnoses if _is_decided(entry) or entry.location not in replaced]
+        decided = {entry.location for entry in kept if entry.line}
+        self._report.diagnoses = kept
+        for entry in entries:
+            if isinstance(entry, Unjudged):
+                self._report.account.add(entry)
+            elif entry.location not in decided:
+                kept.append(adjust_to_cluster(entry, self._report.minor))
+
+
+def _is_about_same(entry: ScanDiagnosis, finding: ScanDiagnosis) -> bool:
+    if entry.reason == TEMPLATE:
+        return entry.location in finding.sources
+    is_same_place = entry.file == finding.file or (bool(entry.sources) and entry.sources == finding.sources)
+    return is_same_place and (entry.template, entry.kind, entry.name) == (finding.template, finding.kind, finding.name)
+
+
+def _rate_certainty(diagnosis: ScanDiagnosis) -> int:
+    """Return 0 for no finding, 1 for a suspicious line, 2 for a possible finding and 3 for a certain one."""
+    if not is_finding(diagnosis):
+        return 0
+    if diagnosis.reason == TEMPLATE:
+        return 1
+    return 2 if diagnosis.affected is None or diagnosis.depends else 3
+
+
+def _is_decided(diagnosis: ScanDiagnosis) -> bool:
+    """Return whether a diagnosis is about helm's output, or needs no rendering."""
+    is_possible = diagnosis.affected is None or diagnosis.depends or diagnosis.reason == TEMPLATE
+    return bool(diagnosis.template) or not is_possible

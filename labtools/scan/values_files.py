@@ -1,0 +1,79 @@
+"""Scan charts with each of the values files that `lab check` finds for them."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, replace
+
+from lab.core.texts import printable
+from lab.manifest.podspecs import list_workloads
+from lab.manifest.read import quote_argument, read
+from lab.manifest.workloads import get_namespace
+from labtools.helm import versions as helm
+from labtools.helm.chart_output import ChartOutput
+from labtools.reader.charts import ChartFinder, Variant
+from labtools.reader.parts import Fit, Role
+from labtools.reader.rendering import ChartRendering, RenderingJob, render_all
+from labtools.reader.walk import InputReader
+from labtools.scan.diagnosis import ScanDiagnosis
+from labtools.scan.other_values import diagnose_if_suspect, place_finding
+from labtools.scan.unapplied import mark_possible
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ValuesScan:
+    """What the chart in ``folder`` renders with one values ``file``."""
+
+    folder: str
+    file: str
+    findings: Sequence[ScanDiagnosis]
+
+
+def scan_values_files(reader: InputReader, minors: helm.Minors) -> list[ValuesScan]:
+    """Return a result for each rendering that helm accepts."""
+    selection = reader.selection
+    finder = ChartFinder(
+        listing=reader.listing,
+        known=reader.known_charts,
+        values=(),
+        downloader=selection.downloader,
+        is_exhaustive=True,
+    )
+    jobs = []
+    for chart in finder.find().inputs:
+        for variant in chart.variants[1:]:
+            groups = helm.group_minors(chart.chart, minors, [file.path for file in variant.files])
+            jobs += [RenderingJob(chart, variant, f"1.{group[-1]}.0") for group in groups]
+    scans = []
+    for rendering in render_all(jobs, selection):
+        chart, variant, *_ = rendering.job
+        if not rendering.error:
+            findings = list(_list_findings(rendering, reader))
+            scans.append(ValuesScan(folder=chart.folder, file=variant.name, findings=findings))
+    return scans
+
+
+def _list_findings(rendering: ChartRendering, reader: InputReader) -> Iterator[ScanDiagnosis]:
+    chart, variant, *_ = rendering.job
+    texts = list(helm.merge_versions({(): rendering.output}))
+    output = ChartOutput(chart.chart, rendering.call, texts, reader.listing.exclusions)
+    namespace = reader.selection.namespace
+    for source, text in texts:
+        template = output.templates.get(source)
+        if template is None or source in output.excluded:
+            continue
+        for workload in (workload for item in read(text, "") for workload in list_workloads(item)):
+            is_selected = not namespace or get_namespace(workload.item.value) in (None, namespace)
+            if is_selected and (finding := diagnose_if_suspect(workload)):
+                yield _qualify(place_finding(finding, template, output), variant, chart.folder, chart.is_subchart)
+
+
+def _qualify(finding: ScanDiagnosis, variant: Variant, folder: str, is_subchart: bool) -> ScanDiagnosis:
+    """Only a file in the chart is certainly meant for it, and a file in ``ci`` only tries it out."""
+    note = printable(f"helm renders it with {variant.name}")
+    if not finding.affected:
+        return mark_possible(finding, f"{note}, and any request then makes it affected", None)
+    if variant.fit is Fit.CERTAIN and variant.role is Role.DEPLOYED and not is_subchart:
+        return replace(finding, note=note)
+    command = f"lab scan --helm {quote_argument(folder)} -f VALUES.yaml"
+    return replace(finding, affected=None, note=printable(f"{note}; for a definite answer: {command}"))

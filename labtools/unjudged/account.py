@@ -1,0 +1,61 @@
+"""All that the search for pods has not judged. `lab scan`, `lab why` and `lab try` derive their lists from it."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection
+from dataclasses import dataclass, field
+
+from lab.core.model import JSON
+from lab.core.texts import format_file_name
+from labtools.unjudged.gaps import Gap, Unjudged
+
+_ERRORS = (Gap.UNREADABLE, Gap.NO_OBJECT, Gap.PARTLY_READ)
+
+
+@dataclass
+class InputAccount:
+    """The ``entries`` in the order of the input, and the paths that are ``excluded``."""
+
+    excluded: Collection[str] = ()
+    entries: dict[Unjudged, None] = field(default_factory=dict)
+    other_values: Collection[str] = ()
+    """The values files of the charts that were rendered with their defaults."""
+
+    def add(self, entry: Unjudged) -> None:
+        """Record an entry, once."""
+        self.entries[entry] = None
+
+    def add_error(self, file: str, line: int | None, error: str) -> None:
+        """Record an error that may hide a pod."""
+        self.add(Unjudged(Gap.UNREADABLE, file, error=error, line=line))
+
+    def discard(self, is_settled: Callable[[Unjudged], bool]) -> None:
+        """Remove the entries that later input, or the question of a command, has settled."""
+        self.entries = {entry: None for entry in self.entries if not is_settled(entry)}
+
+    def select(self, *gaps: Gap) -> list[Unjudged]:
+        """Return the entries with one of some gaps."""
+        return [entry for entry in self.entries if entry.gap in gaps]
+
+    def list_files(self, gap: Gap) -> list[str]:
+        """Return the distinct files with a gap."""
+        return list(dict.fromkeys(entry.file for entry in self.select(gap)))
+
+    @property
+    def problems(self) -> list[Unjudged]:
+        """What could not be read. Only an ``UNREADABLE`` part may hide a pod."""
+        return self.select(*_ERRORS)
+
+    @property
+    def unevaluated(self) -> list[Unjudged]:
+        """What may create or change a pod, but is no finished manifest. It fails `lab scan --strict`."""
+        return [entry for entry in self.entries if entry.gap not in (*_ERRORS, Gap.TEST, Gap.VALUES_UNUSED)]
+
+    @property
+    def has_errors(self) -> bool:
+        """Whether a part that may have a pod could not be read."""
+        return bool(self.select(Gap.UNREADABLE))
+
+    def describe_omissions(self) -> JSON:
+        """Return the keys of a JSON document for what is left out on purpose."""
+        return {"excluded": list(map(format_file_name, self.excluded)), "skipped_tests": self.list_files(Gap.TEST)}

@@ -1,0 +1,111 @@
+"""Beside a Secret, an error of the real helm or Kustomize keeps its subject."""
+
+import shutil
+import subprocess
+
+import pytest
+
+from labtools.external.programs import write_kubeconfig
+from labtools.helm.chart import Chart
+from labtools.helm.errors import explain_error
+from labtools.helm.template import TemplateCall, run_templates
+from labtools.helm.values_files import ValuesFile
+from labtools.kustomize.identifiers import split_identifiers
+from labtools.kustomize.program import Kustomize, KustomizeBuild
+from tests.labtools.check.samples import write_chart, write_files, write_object
+
+pytestmark = pytest.mark.skipif(not all(map(shutil.which, ("helm", "kubectl"))), reason="needs helm and kubectl")
+PASSWORD = "sesame"
+SECRET = write_object("Secret", "db", rest="stringData:\n  password: {{ .Values.password }}")
+WEB = "resources: [web.yaml]\n"
+MISTAKES = {
+    "ConfigMap settings does not exist; cannot merge": "configMapGenerator: [{name: settings, behavior: merge}]",
+    "for path 'app/base'": "resources: [base]",
+    "/spec/env/0": WEB + "patches: [{target: {kind: Deployment}, patch: '- {op: replace, path: /spec/env/0}'}]",
+    "name s3proxy does not match": WEB + "replicas: [{name: s3proxy, count: 2}]",
+    "`spec.replicas` is missing for replacement source Deployment": WEB
+    + "replacements: [{source: {kind: Deployment, name: web, fieldPath: spec.replicas}, targets: [{select: {}}]}]",
+}
+
+
+@pytest.fixture(autouse=True)
+def folder(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+
+
+def render(values=f"password: {PASSWORD}", **templates):
+    write_files(write_chart(**templates) | {"my values.yaml": values})
+    chart = Chart.open("app")
+    [result] = run_templates([TemplateCall(chart=chart, values=("my values.yaml",))])
+    return explain_error(result.error, chart, [ValuesFile("my values.yaml", "my values.yaml")], "1.37.1")
+
+
+def build(rest="", literal=f"password={PASSWORD}"):
+    files = {
+        "app/kustomization.yaml": f"# Für alle\nsecretGenerator: [{{name: db, literals: [{literal}]}}]\n{rest}",
+        "app/web.yaml": write_object("Deployment", "web", "apps/v1"),
+        "app/base/a.yaml": "",
+    }
+    write_files(files)
+    [result] = Kustomize().build_all([KustomizeBuild.plan("app")])
+    return result.failure.error
+
+
+def assert_only_the_command_shows_the_password(error):
+    assert PASSWORD not in error
+    command = error.split("`")[-2]
+    result = subprocess.run(["sh", "-c", command], capture_output=True, text=True, timeout=60, check=False)
+    assert PASSWORD in result.stderr
+
+
+def test_a_reference_to_a_secret_hides_nothing():
+    values = "# The secrets of a registry\nimagePullSecrets: []\nscheme: http"
+    assert render(values, a="{{ fail .Values.scheme }}").endswith(": http")
+
+
+def test_the_message_of_a_template_stays():
+    message = "auth.clientID and externalURL must be set [see README]"
+    assert render(a=SECRET, b=f'{{{{ required "{message}" .Values.url }}}}').endswith(message)
+
+
+def test_a_message_loses_only_its_value():
+    error = render(a=SECRET, b='{{ fail (printf "adminPW is %q, which OAuth2 refuses" .Values.password) }}')
+    assert "adminPW is …" in error
+    assert "which OAuth2 refuses" in error
+    assert_only_the_command_shows_the_password(error)
+
+
+def test_the_pattern_of_a_schema_stays():
+    write_files({"app/values.schema.json": '{"properties": {"password": {"pattern": "^[0-9]+$"}}}'})
+    error = render(a=SECRET)
+    assert "^[0-9]+$" in error
+    assert PASSWORD not in error
+
+
+@pytest.mark.matrix
+@pytest.mark.parametrize("subject", MISTAKES)
+def test_kustomize_names_the_subject(subject):
+    error = build(MISTAKES[subject])
+    assert subject in error
+    assert "values hidden" not in error
+
+
+def test_kustomize_hides_a_literal(monkeypatch, tmp_path):
+    monkeypatch.setenv("KUBECONFIG", str(write_kubeconfig(str(tmp_path), "none://none")))
+    assert_only_the_command_shows_the_password(build(literal=PASSWORD))
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "stringData: {name: %s}",
+        "metadata: {name: &a %s}\nstringData: {a: *a}",
+        "resources: [password=%s]",
+        "resources: [%s",
+        "patches: [{patch: '[{op: add, path: /stringData, value: {path: %s}}]'}]",
+    ],
+)
+def test_a_possible_value_is_no_identifier(text):
+    identifiers, rest = split_identifiers(text % PASSWORD)
+    assert PASSWORD in rest
+    assert PASSWORD not in str(identifiers)
