@@ -1,0 +1,100 @@
+"""One run of the cpu stage compares several neighbours, including an idle one."""
+
+import math
+from dataclasses import replace
+
+import pytest
+
+from lab.core.model import UsageError, Verdict, sha256_text
+from lab.experiment.loads import SPIN
+from lab.results.earlier.idle_neighbours import list_kept_busy
+from lab.results.store import Store
+from lab.stages.cpu import loads
+from lab.stages.cpu.prediction import Prediction, predict
+from lab.stages.cpu.stage import STAGE
+from tests.conftest import ROOT
+from tests.helpers.raw import decide
+from tests.stages.requests.scenarios import WEB, Scenario
+
+
+def load(folder, cases):
+    return Scenario(cases=cases, manifests={"web.yaml": WEB}).load(folder)
+
+
+@pytest.fixture(scope="module")
+def attempt():
+    attempts = Store(ROOT / "experiments/neighbours/results").attempts()
+    return next(attempt for attempt in attempts if attempt.cell.minor == 36)
+
+
+@pytest.mark.parametrize(("table", "is_busy"), [("{}", True), ("{ memory_mib = 5 }", True), ("{ busy = 0 }", False)])
+def test_only_a_written_zero_makes_a_neighbour_sleep(tmp_path, table, is_busy):
+    experiment = load(tmp_path, f'stages.cpu.neighbour = "other"\ncases.other = {table}')
+
+    spec = experiment.render_spec("other", **loads.choose_load(experiment, "other"))
+
+    assert (SPIN.strip() in str(spec)) is is_busy
+    assert loads.count_processes(experiment, "other", 2) == 2 * is_busy
+
+
+def test_a_list_of_one_neighbour_has_the_stamp_of_its_name(tmp_path):
+    first = load(tmp_path / "a", 'stages.cpu.neighbour = "other"\ncases.other = {}')
+    second = load(tmp_path / "b", 'stages.cpu.neighbour = ["other"]\ncases.other = {}')
+
+    assert STAGE.hash_inputs(first) == STAGE.hash_inputs(second)
+
+
+@pytest.mark.parametrize(
+    ("setting", "error"),
+    [
+        ("cpu.neighbour = []", "the list is empty"),
+        ('cpu.neighbour = ["other", "other"]', "listed twice"),
+        ('cpu.neighbour = ["other", "absent"]', "unknown case"),
+        ('watch.neighbour = ["other"]', "only the cpu stage"),
+    ],
+)
+def test_an_invalid_list_is_refused(tmp_path, setting, error):
+    with pytest.raises(UsageError, match=error):
+        load(tmp_path, f"stages.{setting}\ncases.other = {{}}")
+
+
+def test_an_earlier_attempt_whose_idle_neighbour_was_busy_is_recognized(tmp_path, attempt):
+    experiment = load(tmp_path, 'stages.cpu.neighbour = "idle"\ncases.idle = { busy = 0 }')
+    assert not list_kept_busy(attempt, experiment)
+
+    inputs = {"manifest/idle": sha256_text(experiment.render("idle", busy=2))}
+    earlier = replace(attempt, stamp=replace(attempt.stamp, inputs=inputs))
+
+    assert list_kept_busy(earlier, experiment) == ["manifest/idle"]
+
+
+@pytest.mark.parametrize(
+    ("by_weight", "left", "processes", "limit", "cores"),
+    [(0.045, 2, 1, math.inf, 1), (1.67, 0, 1, math.inf, 1), (1.67, 0, 2, 0.5, 0.5), (0.04, 0.6, 1, 1, 0.6)],
+    ids=["idle node", "one process", "a limit", "what the neighbour leaves"],
+)
+def test_the_prediction_is_bounded(by_weight, left, processes, limit, cores):
+    assert Prediction(by_weight=by_weight, left_by_neighbour=left, processes=processes, limit=limit).cores == cores
+
+
+def test_each_neighbour_has_its_own_prediction(attempt):
+    shares = STAGE.parse(attempt.raw())
+
+    predicted = {part.neighbour: predict(part, "empty-block").cores for part in shares.rounds}
+
+    assert list(predicted) == ["idle", "small", "large", "guaranteed"]
+    assert [predicted["idle"], predicted["guaranteed"]] == pytest.approx([1, 0.6])
+    assert predicted["large"] < 0.05 < predicted["small"] < 0.5
+
+
+@pytest.mark.parametrize(
+    "expression",
+    [
+        "ratio == neighbours['idle'].ratio and pods['plain'].cores == neighbours['idle'].pods['plain'].cores",
+        "neighbours['large'].pods['empty-block'].cores < neighbours['idle'].pods['empty-block'].cores / 5",
+    ],
+)
+def test_a_claim_reads_each_neighbour(attempt, expression):
+    [judgement] = decide(STAGE, attempt.raw(), expression)
+
+    assert judgement.verdict is Verdict.HELD
