@@ -45,15 +45,17 @@ class Plan:
 
         They start like ``--distro upstream --versions v1.37.1 --stages class,cpu``.
         """
+        stages = self.select_stages(cell)
+        repeats = any(stage.repeats for stage in stages) and not self.options.quick
         options = {
             "distro": cell.distro,
             "versions": cell.version,
             "gate": list(cell.gates),
-            "stages": tuple(stage.name for stage in self.select_stages(cell)),
+            "stages": tuple(stage.name for stage in stages),
             "order": self.options.order,
             "seed": self.seed if self.options.order == "random" else None,
             "quick": self.options.quick,
-            "reps": None if self.options.quick else self.options.reps,
+            "reps": self.options.reps if repeats else None,
         }
         return list_arguments(options)
 

@@ -5,7 +5,6 @@ from __future__ import annotations
 import copy
 import os
 from collections.abc import Sequence
-from functools import cache
 from pathlib import Path
 from typing import NamedTuple
 
@@ -44,14 +43,25 @@ class Listing:
         self.unentered: list[str] = []
         self.unreadable: list[Unjudged] = []
         links.allow(paths)
-        self._find_chart = cache(find_chart)
-        self.find_link = cache(find_link)
+        self._chart_by_folder: dict[str, str | None] = {}
+        self._link_by_chart: dict[str, str | None] = {}
         for path in paths:
             if os.path.isdir(path):
                 for file in find_files(path, self._add_error, ANY_SUFFIX, on_skip=self._add_unentered):
                     self._add(file, named=False)
             else:
                 self._add(path, named=True)
+
+    def __setstate__(self, state: dict[str, object]) -> None:
+        """The process of a droplet gets a copy, and may read the same paths."""
+        vars(self).update(state)
+        links.allow(self.paths)
+
+    def find_link(self, chart: str) -> str | None:
+        """Return a link through which helm would leave the input from a chart."""
+        if chart not in self._link_by_chart:
+            self._link_by_chart[chart] = find_link(chart)
+        return self._link_by_chart[chart]
 
     @property
     def name(self) -> str:
@@ -93,7 +103,10 @@ class Listing:
 
     def _refuse(self, path: str, gap: Gap, noun: str) -> bool:
         """Return whether a link leaves the input from a path or from its chart, and record that."""
-        chart = self._find_chart(os.path.dirname(path))
+        folder = os.path.dirname(path)
+        if folder not in self._chart_by_folder:
+            self._chart_by_folder[folder] = find_chart(folder)
+        chart = self._chart_by_folder[folder]
         if chart and (link := self.find_link(chart)):
             if self.exclusions.exclude(os.path.join(chart, CHART_FILE)):
                 return True

@@ -283,7 +283,7 @@ def test_an_error_that_quotes_the_end_of_a_message_may_lack_any_word():
 def test_stars_are_masks_only_in_an_old_attempt_that_may_have_had_a_secret(tmp_path):
     shutil.copytree(ATTEMPT, tmp_path / "upstream-v1.37.1/steps/0001")
     (old,) = Store(tmp_path).attempts()
-    assert OldRule.BARE_MASKS not in read_with_rules(old, tmp_path)
+    assert OldRule.BARE_MASKS not in read_with_rules(old, dict)
     stamp = replace(old.stamp, inputs={**old.stamp.inputs, "manifest/db": "0"})
-    assert OldRule.BARE_MASKS in read_with_rules(replace(old, stamp=stamp), tmp_path)
-    assert OldRule.BARE_MASKS not in read_with_rules(replace(old, stamp=stamp, release="0.5.0"), tmp_path)
+    assert OldRule.BARE_MASKS in read_with_rules(replace(old, stamp=stamp), dict)
+    assert OldRule.BARE_MASKS not in read_with_rules(replace(old, stamp=stamp, release="0.5.0"), dict)

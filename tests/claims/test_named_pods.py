@@ -6,6 +6,7 @@ was OOM-killed, big was rejected, and pending found no room. late came afterward
 
 import json
 from types import SimpleNamespace
+from unittest.mock import patch
 
 import pytest
 from hypothesis import given, settings
@@ -13,6 +14,7 @@ from hypothesis import strategies as st
 
 from lab.claims import history
 from lab.claims.language import Claim
+from lab.claims.stand_ins.doubts import StandIns
 from lab.core.model import Verdict
 from lab.experiment.loading import read_experiment
 from lab.report.analysis import build_analyses
@@ -36,6 +38,13 @@ TOOK_PART = {
     "arrive": {"small", "large", "looping", "dns", "agent"},
     "low": {"small", "large", "looping", "dns", "agent"},
 }
+
+
+@pytest.fixture(scope="module", autouse=True)
+def without_stand_ins():
+    """The memory hog of this attempt decides which pods survive, which would hide the rules under test."""
+    with patch.object(StandIns, "find_doubts", return_value=[]):
+        yield
 
 
 def judge(*expressions, raw=None):

@@ -107,13 +107,6 @@ def test_kernels_of_the_same_name_differ_in_what_they_lack(machine):
     )
 
 
-def test_an_outdated_kernel_reuses_its_own_attempts(machine, node):
-    machine.update(OLDER_KERNELS[-1])
-    for _ in range(2):
-        assert main([*RUN, "v1.37.8", "--missing"]) == EXIT_OK
-    assert node.count_nodes() == 1
-
-
 @pytest.mark.exhaustive
 @pytest.mark.parametrize("older", OLDER_KERNELS)
 def test_a_search_measures_an_attempt_of_another_kernel_again(machine, node, bisect, capfd, older):

@@ -192,10 +192,9 @@ def test_junit_marks_every_test_of_the_reference(clone, capfd):
     lab(capfd, "summary", "--junit", "claims.xml")
 
     report = ElementTree.parse(clone / "claims.xml")
-    assert {case[0].tag for case in report.iter("testcase")} == {"skipped", "system-out"}
-    assert all(REFERENCE_NOTE in result.text for result in report.iter("system-out"))
-    outdated = report.find(".//testcase[@name='inputs are current']/skipped")
-    assert REFERENCE_NOTE in outdated.get("message")
+    assert {case[0].tag for case in report.iter("testcase")} == {"skipped"}
+    assert all(REFERENCE_NOTE in result.get("message") for result in report.iter("skipped"))
+    assert report.find(".//testcase[@name='inputs are current']/skipped") is not None
 
 
 @pytest.mark.matrix

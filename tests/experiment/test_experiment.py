@@ -23,6 +23,7 @@ from lab.preparation.images.sources import list_sources
 from lab.results.earlier.rendering import turn_back
 from lab.results.identity.compare import identify_plan
 from lab.stages import by_name
+from lab.stages.common.admissions import judged_fields
 from lab.stages.common.admissions.records import read_admissions
 from lab.stages.common.contract import Options
 from tests.helpers.captures import EXPERIMENT, ROOT
@@ -339,6 +340,9 @@ def test_stored_results_have_the_current_stamps(folder, tmp_path):
 
         # The runner adds the digests of images, whose archives are not in the repository.
         images = sorted(f"image/{reference}" for reference in list_sources(experiment))
-        current, measured = (identify_plan(item, {}).stamp for item in (stamp, Stamp(inputs=stored["inputs"])))
+        # Releases up to 0.19 did not hash the workloads.
+        unhashed = {name: value for name, value in stamp.inputs.items() if name == judged_fields.STAMP_KEY}
+        inputs = unhashed | stored["inputs"]
+        current, measured = (identify_plan(item, {}).stamp for item in (stamp, Stamp(inputs=inputs)))
         names = [name for name in current.difference(measured) if folder == ROOT or not name.startswith("script/")]
         assert names == images, path

@@ -57,7 +57,7 @@ def test_a_workload_is_one_pod_with_the_restart_policy_of_its_controller(write, 
 
     assert experiment.pods == ("web",)
     assert experiment.render_spec("web")["restartPolicy"] == policy
-    assert bool(list_warnings(parse_claims(RESTARTS), experiment)) == (kind == "Pod")
+    assert list_warnings(parse_claims(RESTARTS), experiment) == []
 
 
 @pytest.mark.parametrize(

@@ -46,7 +46,7 @@ from lab.results.tables import StageTable
 from lab.stages import by_name
 from lab.stages.common.values.declarations import SAMPLED
 from lab.stages.common.values.pod_values import COUNTER, MEMORY_USAGE
-from lab.stages.cpu import report as cpu_report
+from lab.stages.cpu import chart as cpu_chart
 from lab.workload_stages.steps.values import SHUTDOWN
 from tests.helpers.captures import CAPTURES, EXPERIMENT, LABELS, ROOT, cell_of, claims
 
@@ -179,7 +179,9 @@ LATER = {"started": "2026-12-18T09:30:00+00:00", "run_id": "later", "number": 2}
 
 def render_all(report, *attempts: Reading, heading: str = "") -> str:
     selection = select(attempts)
-    return report.render(build_analyses(selection.groups, claims(), EXPERIMENT, heading), selection)
+    return report.render(
+        build_analyses(selection.groups, claims(), EXPERIMENT, heading and f"# {heading}\n"), selection
+    )
 
 
 @pytest.mark.parametrize("report", [summary, page])
@@ -597,7 +599,8 @@ def test_headlines_and_effect_labels_are_escaped(text):
     reading = attempt(BEFORE, "class", claims_text=claims_text)
     analysis = dataclasses.replace(build_analysis(reading, text=claims_text), labels={"be": text})
     rendered = MarkdownIt().enable("table").render(summary.render([analysis], select([reading])))
-    assert not Links(rendered).tags & {"a", "img", "pre", "blockquote", "ol"}
+    assert not Links(rendered).tags & {"img", "pre", "blockquote", "ol"}
+    assert {target for target, _ in Links(rendered).links} == {"../manifests", "../CLAIM.md"}
     assert rendered.count("<h1>") == 1
     assert rendered.count("<details>") == rendered.count("</details>")
     html = page.render([analysis], select([reading]))
@@ -653,6 +656,6 @@ def test_control_characters_in_labels_leave_the_svg_files_well_formed():
 def test_the_chart_keeps_ratios_on_both_sides_of_ten_percent_apart(monkeypatch):
     analysis = build_analysis(attempt("v1.36.5", "cpu"), attempt("v1.36.5", "cpu", cell=cell_of(AFTER)))
     ratios = iter([0.0951, 0.1049])
-    monkeypatch.setattr(cpu_report, "compute_ratio", lambda _: next(ratios))
+    monkeypatch.setattr(cpu_chart, "compute_ratio", lambda _: next(ratios))
     (axes,) = pictures.draw(analysis, analysis.group.tables["cpu"]).axes
     assert [text.get_text() for text in axes.texts] == ["9.5%", "10.5%"]

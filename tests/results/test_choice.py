@@ -45,6 +45,13 @@ def test_the_newest_of_the_user_beats_every_kind_of_reference(lab):
     assert choice.replaced == (older, shipped, copied, imported)
 
 
+def test_an_attempt_that_starts_in_the_future_hides_no_later_one(lab):
+    measure(lab, started="2999-01-01T00:00:00+00:00")
+    later = measure(lab, day=1)
+
+    assert list_chosen(lab) == [later]
+
+
 def test_the_reference_fills_what_the_user_has_not_measured_validly(lab):
     shipped = ship(lab, OLD, day=2)
     measure(lab, OLD, day=3, exclusions=["dirty"])

@@ -208,7 +208,7 @@ def test_a_run_ends_with_the_next_step_and_reports_mention_a_quick_run(experimen
 
 @pytest.mark.parametrize(
     ("flags", "unused"),
-    [("--seed 3", ["--seed"]), ("--seed 3 --order random", []), ("--quick --reps 5", ["--reps"]), ("--reps 5", [])],
+    [("--seed 3", ["--seed"]), ("--seed 3 --order random", []), ("--quick --reps 5", ["--reps"])],
 )
 def test_a_flag_without_effect_gets_a_warning(experiment, node, capfd, flags, unused):
     assert main([*RUN, "--dry-run", *flags.split()]) == EXIT_OK
@@ -231,7 +231,15 @@ def test_the_command_of_a_remote_worker_gets_no_warning(experiment, node, capfd,
 
     assert main(["plan", *args]) == EXIT_OK
     assert "warning" not in capfd.readouterr().err
-    assert ("7" in args, "5" in args) == (options.order == "random", options.reps == 5)
+    assert ("7" in args) == (options.order == "random")
+
+
+@pytest.mark.parametrize(("stage", "repeats"), [("class", False), ("cpu", True)])
+def test_a_remote_worker_gets_the_repetitions_of_a_stage_that_repeats(stage, repeats):
+    cell = Cell(distro="upstream", version="v1.37.1")
+    plan = Plan(run_id="a", cells=(cell,), stages=(by_name[stage],), options=Options(reps=5), seed=7)
+
+    assert ("5" in plan.list_arguments(cell)) is repeats
 
 
 @pytest.mark.parametrize("args", ["run --versions 1.37 --quick --keep always", "try manifests/pods.yaml --keep"])

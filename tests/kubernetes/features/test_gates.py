@@ -98,3 +98,8 @@ def test_raw_output_names_the_components_that_do_not_know_a_gate():
 def test_a_gate_that_was_locked_and_removed_gets_no_suggestion():
     with pytest.raises(UsageError, match=r"no longer has the feature gate NodeSwap, which was locked; remove it$"):
         check_gates_exist(cell("NodeSwap=true", version="v1.38.0"), lambda component: {"NodeSwaps"})
+
+
+def test_a_gate_that_an_earlier_version_has_is_called_removed():
+    with pytest.raises(UsageError, match=r"the feature gate Old of v1\.34\.12 was removed by v1\.37\.1; leave it out$"):
+        check_gates_exist(cell("Old=true", version="v1.37.1"), lambda component: {"Older"}, lambda name: "v1.34.12")

@@ -374,3 +374,14 @@ def test_no_flag_excuses_the_fault_of_a_tool(check, tmp_path, monkeypatch, comma
         (tmp_path / ".bin" / tool).chmod(0o700)
     actual, text, _ = check(files | {"a.yaml": gauge()}, f"{flags} --allow-unjudged", command, a=(ACCEPTED, REJECTED))
     assert (actual, "1 object is newly rejected" in text) == (code, True)
+
+
+@pytest.mark.parametrize(("flags", "shown"), [("", 3), ("--verbose", 8)])
+def test_a_rejected_object_has_a_few_reasons_unless_all_are_asked_for(check, flags, shown):
+    many = reject(*(about(f"spec.{field}") for field in "abcdefgh"))
+
+    _, text, _ = check(flags=flags, a=(ACCEPTED, many), b=(ACCEPTED, REJECTED))
+
+    assert text.count(REQUIRED) == shown
+    assert REASON in text
+    assert ("5 further reasons" in text) is (shown == 3)

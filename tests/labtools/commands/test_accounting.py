@@ -191,7 +191,8 @@ def test_objects_that_may_create_pods_are_reported_with_a_command(name):
         entries = [(entry["file"], entry["command"]) for entry in run_json(f"{subcommand} .")[key]]
         assert entries == [(name, command.replace("LAB", f"lab {subcommand}"))]
         code, output = run(f"{subcommand} . --details")
-        assert (code, output.splitlines()[-1][:16]) == (0, "Not evaluated: 1")
+        is_unseen_chart = subcommand == "scan" and f"{name}/Chart.yaml" in files
+        assert (code, output.splitlines()[-1][:16]) == (3 if is_unseen_chart else 0, "Not evaluated: 1")
     assert "Not evaluated" in run_json("scan .")["answer"]
     assert all(name in run(f"scan . -o {output}")[1] for output in ("markdown", "sarif"))
     assert run("scan . --strict")[0] == 1

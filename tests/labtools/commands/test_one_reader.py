@@ -12,7 +12,10 @@ from lab.core.model import NodeError
 from labtools.check.server_answers import ServerAnswer
 from labtools.check.servers import Servers
 from labtools.helm.chart import Chart
+from labtools.reader.listing import Listing
 from labtools.reader.values import list_values_files
+from labtools.reader.walk import InputReader, InputSelection
+from labtools.scan.values_files import scan_values_files
 from labtools.tryout import run
 from tests.helpers.captures import ROOT
 from tests.labtools.check.fakes import build_exchange
@@ -96,7 +99,7 @@ def test_the_pods_of_a_chart_are_numbered_in_the_order_of_helm(ask):
 
 
 @pytest.mark.exhaustive
-def test_a_scan_names_the_values_files_that_the_check_renders(ask):
+def test_a_scan_evaluates_the_values_files_that_the_check_renders(ask):
     write_files(write_chart("shop/app", a=write_deployment("{{ .Values.name }}")))
     values = {
         "shop/app/eu.yaml": "name: eu\nzone: 1",
@@ -106,9 +109,11 @@ def test_a_scan_names_the_values_files_that_the_check_renders(ask):
     write_files({**values, "shop/app/values.yaml": "name: web", "shop/app/notes.yaml": "owner: nobody"})
 
     rendered = {part["values"] for part in ask("check shop")[0]["objects"] if part["values"]}
-    named = {entry["file"] for entry in ask("scan shop --render")[0]["unused_values"]}
+    reader = InputReader(InputSelection(listing=Listing(["shop"]), renders=True))
+    scanned = {scan.file for scan in scan_values_files(reader, (36,))}
 
-    assert rendered == named == values.keys()
+    assert rendered == scanned == values.keys()
+    assert ask("scan shop --render")[0]["unused_values"] == []
 
 
 def test_a_piped_pod_gets_no_defaults_from_a_base_that_its_overlay_changes(ask, monkeypatch):
@@ -138,7 +143,7 @@ def test_values_are_found_although_a_template_may_read_any_file(ask):
     write_shop(files, '{{ .Files.Get (printf "%s/%s" "config" .Values.name) }}')
 
     assert {part["values"] for part in ask("check shop")[0]["objects"]} == {None, "shop/app/env/prod.yaml"}
-    assert [entry["file"] for entry in ask("scan shop --render")[0]["unused_values"]] == ["shop/app/env/prod.yaml"]
+    assert [entry["file"] for entry in ask("scan --helm shop/app")[0]["unused_values"]] == ["shop/app/env/prod.yaml"]
 
 
 @pytest.mark.exhaustive
@@ -159,8 +164,9 @@ def test_a_scan_names_no_values_outside_of_its_input(ask):
 @pytest.mark.parametrize("file", ["shop/app/env/prod.yaml", "shop/values-prod.yaml"])
 def test_values_with_requests_get_the_command_that_renders_them(ask, file):
     write_shop({file: "resources: {requests: {cpu: 1}}"})
-    [entry] = ask("scan shop --render")[0]["not_evaluated"]
-    assert entry["command"] == f"helm template --values={file} shop/app | lab scan -"
+    [entry] = ask("why shop --render")[0]["unexplained"]
+    assert entry["command"] == f"helm template --values={file} shop/app | lab why -"
+    assert ask("scan shop --render")[0]["not_evaluated"] == []
 
 
 def test_a_link_to_a_chart_has_the_values_beside_that_chart(ask):

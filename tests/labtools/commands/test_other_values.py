@@ -95,7 +95,7 @@ def test_a_custom_resource_behind_a_switch_stays_listed_and_is_no_finding():
     write_chart(web=HEALTHY, db=only_if(".Values.extra", f"apiVersion: a.test/v1\nkind: Database\n{spec}"))
 
     assert list_disabled("scan . --render") == [("app/templates/db.yaml", "")]
-    assert [run(line)[0] for line in ("scan .", *LINES)] == [0, 0, 0]
+    assert [run(line)[0] for line in ("scan . --templates", *LINES)] == [0, 0, 0]
 
 
 def test_the_values_of_the_user_decide_the_exit_code(calls):

@@ -29,13 +29,13 @@ def narrow(monkeypatch, capsys):
     return run_in_terminal
 
 
-def test_a_passing_scan_has_one_line_for_each_kind_of_input():
+def test_a_scan_without_findings_has_one_line_for_each_kind_of_input():
     write({"web.yaml": pod(), "shop/Chart.yaml": "name: shop", "a_test.go": "Containers: x", "dns.yaml": SERVICE})
     write({f"release-{number}.yaml": RELEASE for number in range(30)})
 
     code, output = run("scan .")
 
-    assert code == 0
+    assert code == 3
     assert output.splitlines() == [
         "Not affected in what was evaluated: 1 pod spec in 32 objects.",
         "Not evaluated (--details lists them):",

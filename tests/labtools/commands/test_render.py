@@ -134,11 +134,11 @@ def test_a_subchart_that_is_named_is_rendered_alone(calls):
     assert calls.read_text() == "sub --namespace=shop --kube-version=1.35.0\n"
 
 
-def test_other_values_are_not_evaluated(calls):
+def test_other_values_are_evaluated(calls):
     write({**chart("app", web=pod()), "app/values-prod.yaml": "resources: {limits: {cpu: 1}}"})
 
-    [entry] = run_json("scan . --render")["not_evaluated"]
-    assert entry["command"] == "helm template --values=app/values-prod.yaml app | lab scan -"
+    assert run_json("scan . --render")["not_evaluated"] == []
+    assert "values-prod.yaml" in calls.read_text()
 
 
 @pytest.mark.exhaustive

@@ -101,7 +101,7 @@ def test_a_named_template_without_output_is_not_cleared_by_the_others(calls):
 def test_a_values_file_is_known_by_its_keys_and_its_command_keeps_the_namespace(calls):
     write({**chart("app", web=HEALTHY), "app/values.yaml": "a: 1", "app/prod.yaml": "a: 2", "app/other.yaml": "b: 1"})
 
-    [entry] = run_json("scan . --render -n shop")["unused_values"]
+    [entry] = run_json("scan --helm app -n shop")["unused_values"]
     assert entry["command"] == "lab scan --namespace=shop --helm=app --values=app/prod.yaml"
 
 
@@ -140,12 +140,14 @@ def test_rendering_loses_no_finding_and_invents_none(calls, seed):
 def test_not_affected_names_the_default_values_and_the_unused_ones(calls):
     write({**chart("app", web=HEALTHY), "app/values.yaml": "", "app/values-prod.yaml": "a: 1", "app/ci/a.yaml": "a: 1"})
 
-    for line in ("scan app/templates --render --strict", "scan --helm app --details"):
-        code, output = run(line)
-        assert code == 0
-        assert output.startswith("Not affected: 1 pod spec in 1 object, with only the default values of 1 chart.")
-        assert [entry["file"] for entry in run_json(line)["unused_values"]] == ["app/ci/a.yaml", "app/values-prod.yaml"]
-        assert "lab scan --helm=app --values=app/ci/a.yaml" in output
+    line = "scan --helm app --details"
+    code, output = run(line)
+
+    assert code == 0
+    assert output.startswith("Not affected: 1 pod spec in 1 object, with only the default values of 1 chart.")
+    assert [entry["file"] for entry in run_json(line)["unused_values"]] == ["app/ci/a.yaml", "app/values-prod.yaml"]
+    assert "lab scan --helm=app --values=app/ci/a.yaml" in output
+    assert run("scan app/templates --render --strict") == (0, "Not affected: 1 pod spec in 1 object.\n")
     assert run("scan --helm app -f app/values-prod.yaml") == (0, "Not affected: 1 pod spec in 1 object.\n")
 
 

@@ -20,9 +20,9 @@ def no_programs(monkeypatch):
 @pytest.mark.parametrize(
     ("files", "first", "code"),
     [
-        (CHART, [HELM], 0),
-        (KUSTOMIZATION, [KUBECTL], 0),
-        (CHART | chart("db", db=pod()) | KUSTOMIZATION, [HELM, KUBECTL], 0),
+        (CHART, [HELM], 3),
+        (KUSTOMIZATION, [KUBECTL], 3),
+        (CHART | chart("db", db=pod()) | KUSTOMIZATION, [HELM, KUBECTL], 3),
         (CHART | {"affected.yaml": AFFECTED}, [HELM], 1),
     ],
 )
@@ -33,7 +33,7 @@ def test_a_missing_program_comes_first(files, first, code):
 
     assert (actual, output.splitlines()[: len(first)]) == (code, first)
     assert run("scan . --render --strict")[0] == 1
-    assert run_json("scan . --render")["answer"].startswith("AFFECTED" if code else first[0])
+    assert run_json("scan . --render")["answer"].startswith("AFFECTED" if code == 1 else first[0])
     assert first[0] in run("scan . --render -o codequality")[1]
     assert "NOT RENDERED" not in run("scan .")[1]
 

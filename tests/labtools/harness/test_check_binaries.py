@@ -71,7 +71,7 @@ def check(monkeypatch, capfd):
     """Return a function that checks one object, asserts the exit code and returns standard error."""
 
     def ask(servers, cells, source):
-        return accept_objects(servers, list(filter(servers._fetch, cells)), source)
+        return accept_objects(servers, [cell for cell in cells if servers._fetch(cell, cells)], source)
 
     def run(versions, *flags, code=0):
         assert main(["check", "a.yaml", "--versions", versions, *flags]) == code

@@ -21,7 +21,7 @@ from labtools.tryout.sizing import measure_limits
 from tests.conftest import ROOT
 from tests.labtools.manifests import load_workloads
 
-MANIFEST = ROOT / "tests" / "tools" / "tryout" / "real_images.yaml"
+MANIFEST = ROOT / "tests" / "labtools" / "tryout" / "real_images.yaml"
 
 
 def build(tmp_path, text, **tables):

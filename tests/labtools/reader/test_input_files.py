@@ -181,7 +181,7 @@ def test_the_pod_of_a_subchart_runs_only_as_its_parent_deploys_it():
 @needs_helm
 def test_a_scan_names_the_values_of_a_subchart(capsys):
     write_files(UMBRELLA | {"shop/charts/api/prod.yaml": "port: 2"})
-    main(["scan", "shop", "--render", "--json"])
+    main(["scan", "--helm", "shop", "--json"])
     unused = json.loads(capsys.readouterr().out)["unused_values"]
     assert [entry["file"] for entry in unused] == ["shop/charts/api/prod.yaml"]
 

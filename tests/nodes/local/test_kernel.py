@@ -14,6 +14,7 @@ from lab.nodes import integrity
 from lab.nodes.contract import NodeOptions
 from lab.nodes.local import debian, kernel
 from lab.nodes.local.provider import LocalProvider
+from lab.nodes.preflight import require
 
 needs_tools = pytest.mark.skipif(
     not all(map(shutil.which, ["dpkg-deb", "gcc", "make", "patch", "xz"])), reason="needs the kernel's build tools"
@@ -229,15 +230,33 @@ def test_the_checks_say_how_to_replace_an_unpatched_kernel(tmp_path, monkeypatch
     assert any(check.is_warning and "`lab fetch VERSIONS`" in check.state for check in checks)
 
 
+def check_exported_kernel(folder, release, config):
+    script = f"#!/bin/sh\n[ $1 = --version ] && echo {release} || cat <<'END'\n{config}\nEND\n"
+    (folder / "uml-v7.3.1-linux-amd64.xz").write_bytes(lzma.compress(script.encode()))
+    kernel.ensure(folder / "cache", folder, print)
+    checks = LocalProvider(folder / "cache", folder, NodeOptions(), print).checks()
+    (check,) = (check for check in checks if check.name == "kernel")
+    return check
+
+
 def test_an_exported_unpatched_kernel_is_named(tmp_path, monkeypatch):
     monkeypatch.setenv("LAB_ACCEL", "user-mode")
-    script = b"#!/bin/sh\necho 7.3.1-node-lab-01234567-unpatched\n"
-    (tmp_path / "uml-v7.3.1-linux-amd64.xz").write_bytes(lzma.compress(script))
-    kernel.ensure(tmp_path / "cache", tmp_path, print)
+    config = (kernel.HERE / "node.config").read_text()
 
-    checks = LocalProvider(tmp_path / "cache", tmp_path, NodeOptions(), print).checks()
+    check = check_exported_kernel(tmp_path, "7.3.1-node-lab-01234567-unpatched", config)
 
-    assert any(check.is_warning and "`env -u LAB_ARTIFACTS lab fetch VERSIONS`" in check.state for check in checks)
+    assert check.is_warning
+    assert "`env -u LAB_ARTIFACTS lab fetch VERSIONS`" in check.state
+
+
+def test_an_outdated_exported_kernel_is_refused(tmp_path, monkeypatch):
+    monkeypatch.setenv("LAB_ACCEL", "user-mode")
+    config = (kernel.HERE / "node.config").read_text().replace("CONFIG_IPV6=y", "")
+
+    check = check_exported_kernel(tmp_path, "7.3.1", config)
+
+    with pytest.raises(UsageError, match=r"is outdated, and lacks IPv6.*export the folder again"):
+        require([check])
 
 
 @needs_tools

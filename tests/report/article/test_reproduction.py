@@ -219,10 +219,10 @@ def test_a_quick_run_reproduces_nothing(reference):
     assert " ".join(list_sentences(analysis)) == ""
 
 
-def test_beside_another_kind_of_node_the_answer_names_its_own(reference):
+def test_beside_another_kind_of_node_the_answer_names_its_own(reference, tmp_path):
     (other,) = measure(reference, AFFECTED, stage="class")
     environment = replace(other.environment, must_agree={**other.environment.must_agree, "provider": "host"})
-    elsewhere = replace(other, environment=environment, path=other.path.with_name("elsewhere"))
+    elsewhere = replace(other, environment=environment, path=shutil.copytree(other.path, tmp_path / "elsewhere"))
 
     sentences = say([*measure(reference, AFFECTED, FIXED), elsewhere])
 

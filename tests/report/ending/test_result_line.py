@@ -30,7 +30,7 @@ def describe(version, stage, given, *, problem="", warning=""):
     judgements = tuple(replace(judgement, warning=warning) for judgement in judged.judgements)
     reading = Mock(
         cell=cell, stage=stage, observation=judged.observation, view=judged.view, problem=judged.problem,
-        judgements=judgements, stamp=Stamp(inputs=by_name[stage].hash_inputs(EXPERIMENT)),
+        judgements=judgements, stamp=Stamp(inputs=by_name[stage].hash_inputs(EXPERIMENT)), decided_effects=(),
     )  # fmt: skip
     reading.is_complete = Reading.is_complete.fget(reading)
     return describe_result(reading, given, EXPERIMENT)

@@ -19,6 +19,7 @@ from lab.report.summary import markdown, pictures
 from lab.report.tables.pivot import build_grids
 from lab.results.grid import build_grid
 from lab.results.reading import read_all
+from lab.stages import by_name
 from tests.conftest import ROOT
 from tests.helpers import bundled_results
 
@@ -165,15 +166,14 @@ def test_a_share_that_the_processes_cap_is_not_attributed_to_the_weights(measure
 
     control, _ = explain_stage(analysis.group.tables["cpu"], {})
 
-    assert "the weights would allow it 1.356 of 4 cores, but its one busy process can use only 1" in control
+    assert "1.356 of 4 cores, and the neighbour leaves it 2, but its one busy process can use only 1" in control
 
 
-def test_a_share_that_a_limit_caps_is_not_attributed_to_the_weights(measured, monkeypatch):
+def test_a_share_that_a_limit_caps_is_not_attributed_to_the_weights(measured):
     reading = pick(measured, "cpu")
     raw = dict(reading.raw())
     raw["pods-1-cpu-ctl.json"] = raw["pods-1-cpu-ctl.json"].replace('"cpu": "1"', '"cpu": "550m"')
-    (analysis,), _ = analyse([reading])
-    monkeypatch.setattr(type(reading), "raw", lambda self: raw)
+    (analysis,), _ = analyse([replace(reading, observation=by_name["cpu"].parse(raw))])
 
     control, _ = explain_stage(analysis.group.tables["cpu"], {})
 

@@ -39,9 +39,9 @@ def test_an_attempt_keeps_its_loads_after_an_edit(tmp_path):
 
 
 def test_an_older_attempt_takes_its_loads_from_the_files_only_while_they_match(tmp_path):
-    assert "memory_mib = " in summarize(tmp_path / "a", "swap")
+    assert "memory_mib = " in summarize(tmp_path / "a", "page-cache")
 
-    summary = summarize(tmp_path / "b", "swap", lambda text: text.replace("memory_mib = ", "memory_mib = 1"))
+    summary = summarize(tmp_path / "b", "page-cache", lambda text: text.replace("memory_mib = ", "memory_mib = 1"))
 
     assert "memory_mib = " not in summary
     assert "not recorded" in summary
@@ -89,7 +89,7 @@ def test_the_prediction_is_the_prose_before_the_first_claim(prose, quoted):
 
 
 def test_reps_warns_if_no_stage_repeats(capfd):
-    arguments = ["plan", "--provider", "local", "--versions", "v1.37.1", "--quick", "--reps", "5"]
+    arguments = ["plan", "--provider", "local", "--versions", "v1.37.1", "--reps", "5"]
 
     assert main([*arguments, str(ROOT / "experiments/neighbours")]) == 0
     assert "--reps" not in capfd.readouterr().err

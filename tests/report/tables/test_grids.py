@@ -164,7 +164,7 @@ def test_the_summary_names_each_pod_once_and_collapses_what_supports_the_result(
     assert "(cpu.svg)" in visible
     assert "| v1.37.1, fix off" in visible
     assert visible.count("exceeded quota") == 1
-    for detail in ("kubelet_source", "kubepods-burstable.slice", "cpu.weight alone", "CPU steal time"):
+    for detail in ("kubelet_source", "kubepods-burstable.slice", "cores predicted", "CPU steal time"):
         assert detail in text
         assert detail not in visible
 

@@ -18,6 +18,7 @@ from tests.stages.requests.scenarios import WEB, Scenario
 
 
 def load(folder, cases):
+    folder.mkdir(exist_ok=True)
     return Scenario(cases=cases, manifests={"web.yaml": WEB}).load(folder)
 
 

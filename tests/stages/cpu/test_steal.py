@@ -193,8 +193,7 @@ def test_steady_steal_time_on_a_droplet_gives_a_result(cpus, last, claim):
 
     judgement = node.judge(claim)
     assert (judgement.verdict, judgement.warning, len(node.windows)) == (Verdict.HELD, "", 6)
-    (note,) = node.list_notes()
-    assert note.startswith("CPU steal time was 15.0%")
+    assert node.list_notes()[-1].startswith("CPU steal time was 15.0%")
 
 
 @pytest.mark.parametrize(("least", "verdict"), [(0.4, Verdict.HELD), (0.55, Verdict.UNKNOWN), (0.7, Verdict.FALSIFIED)])

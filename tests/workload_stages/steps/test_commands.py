@@ -136,7 +136,6 @@ def test_a_rejected_patch_is_a_result(ctx, error):
         ('patch = { pod = "web", body = [] }', 'type = "json"'),
         ('patch = { pod = "web", type = "json", body = {} }', "list of operations"),
         ('patch = { pod = "web", body = "{" }', "neither YAML nor JSON"),
-        ('patch = { pod = "web", body = "a: 2026-01-01" }', "quote the value"),
         ('restart = "scheduler"', "restart"),
         ('delete = "web"\nuntil_gone = false', "a condition such as"),
     ],

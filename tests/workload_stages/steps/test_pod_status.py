@@ -50,7 +50,7 @@ def parse_claim(expression):
         "'requests' not in STATUS.resources or 'cpu' not in STATUS.resources.requests",
         "'terminated' not in STATUS.containerStatuses[0].state and not STATUS.containerStatuses[0].lastState",
         "'lastProbeTime' not in STATUS.conditions[0]",
-        "STATUS.containerStatuses == STATUS.containerStatuses and len(STATUS.resources) == 1",
+        "STATUS.resources == STATUS.resources and len(STATUS.resources) == 1",
         "'newField' in STATUS and STATUS['newField'].size == 1",
         "'message' in STATUS and 'reach' in STATUS.message",
     ],

@@ -142,7 +142,8 @@ def test_after_a_timeout_pods_are_shown_in_tables_but_hidden_from_claims(raw):
 
     assert view_steps(raw)["pressure"]["pods"] is None
     cells = read_tables(steps, steps.parse(raw))
-    assert (cells["pressure", "Outcome"], cells["pressure", "asks-nothing", "State"]) == ("did not finish", "Evicted")
+    (outcome,) = (text for key, text in cells.items() if (key[0], key[-1]) == ("pressure", "What happened"))
+    assert (outcome, cells["pressure", "asks-nothing", "State"]) == ("did not finish", "Evicted")
     assert "pressure: gave up waiting" in str(steps.notes(steps.parse(raw), {}))
 
 
