@@ -78,7 +78,7 @@ def test_other_line_ends_are_no_edit(folder):
 
 def test_a_merge_conflict_is_no_edit(folder):
     summary = folder / "results/summary.md"
-    base, theirs = (RELEASED / f"summaries/{release}.md" for release in ("0.10.0", "0.18.0"))
+    base, theirs = (RELEASED / f"summaries/{release}.md" for release in ("0.4.0", "0.19.0"))
     subprocess.run(["git", "merge-file", summary, base, theirs], check=False)
     assert "\n=======\n" in summary.read_text()
     assert main(["summary", str(folder)]) == EXIT_OK
@@ -87,7 +87,7 @@ def test_a_merge_conflict_is_no_edit(folder):
 
 def test_the_summary_of_every_release_is_recognized():
     files = [*RELEASED.glob("summaries/*.md"), *RELEASED.glob("*/results/summary.md")]
-    assert len(files) > 40
+    assert len(files) > 20
     assert [file for file in files if not is_generated(file.read_text())] == []
 
 

@@ -8,8 +8,9 @@ STORED_IDS = """
     running-state missing-image service-account priority-class runtime-class runtime-handler image-and-command defaults
     restart-policy probes-and-hooks variables volumes network user page-cache security-profiles placement devices
     device-quota image-pull api-token new-volumes persistent-volumes missing-objects hosts no-services
-    api-access image-volumes busybox-args volume-stats namespace one-replica only-pods
+    api-access image-volumes busybox-args volume-stats namespace grace-period
 """
+# 0.19 also stored one-replica and only-pods. The lab now derives both from the replicas and the quota.
 
 
 def test_every_id_that_attempts_store_has_one_row():

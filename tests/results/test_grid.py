@@ -99,7 +99,7 @@ def store(measured):
     time = datetime.fromtimestamp(measured.number, UTC).isoformat()
     judgement = Judgement(claim=f"claim-{measured.number}", verdict=Verdict.FALSIFIED, reason="", claim_digest="")
     return Reading(
-        path=Path(str(measured.number)),
+        path=Path("results", measured.version, measured.stage, str(measured.number)),
         cell=make_cell(measured.kind, measured.version),
         stage=measured.stage,
         number=measured.number,

@@ -16,4 +16,4 @@ def test_only_fields_that_cannot_run_are_removed(tmp_path):
     assert list(container["resources"]["limits"]) == ["cpu", "memory", "ephemeral-storage"]
     assert [(obj["kind"], obj["value"]) for obj in result.required] == [("PriorityClass", 1000)]
     unused = {row.name for row in (*TABLE, HANDLER) if row not in result.changes and not row.real_images}
-    assert unused == {"missing image", "RuntimeClass", "restart policy", "device quota", "page cache"}
+    assert unused == {"missing image", "RuntimeClass", "restart policy", "grace period", "device quota", "page cache"}

@@ -16,7 +16,7 @@ import pytest
 
 from lab.core.model import DiskFull, NodeError, UsageError
 from lab.core.signals import interrupt_on_signal
-from lab.nodes import artifacts
+from lab.nodes import artifacts, integrity
 from lab.nodes.contract import NodeOptions
 from lab.nodes.local import image, network, processes, system
 from lab.nodes.local import provider as local
@@ -93,6 +93,8 @@ def make_provider(tmp_path, monkeypatch, engine, exported, started):
     disk.folder.mkdir(parents=True)
     for name in ("disk.raw", "packages", "vmlinuz", "initrd"):
         (disk.folder / name).write_text(name)
+    integrity.record_checksums(disk.folder)
+    monkeypatch.setattr(local.kernel, "list_missing_features", lambda binary: ())
     return lambda **options: local.LocalProvider(tmp_path / "cache", exported, NodeOptions(**options), print)
 
 
@@ -143,14 +145,10 @@ def test_the_machine_is_checked_again_before_the_boot(make_provider, monkeypatch
         pytest.fail("the node must not start")
 
 
-def test_an_outdated_kernel_is_named_before_the_boot(make_provider, capsys):
-    with open_node(make_provider()):
-        assert "is outdated and lacks" in capsys.readouterr().out
-
-
-def test_an_outdated_kernel_is_named_when_it_is_prepared(make_provider, capsys):
-    make_provider().prepare()
-    assert "is outdated and lacks" in capsys.readouterr().out
+def test_an_outdated_kernel_is_refused_when_it_is_prepared(make_provider, monkeypatch):
+    monkeypatch.setattr(local.kernel, "list_missing_features", lambda binary: ("IPv6",))
+    with pytest.raises(UsageError, match="is outdated, and lacks IPv6"):
+        make_provider().prepare()
 
 
 def test_only_the_owner_can_read_the_keys_of_a_node(make_provider):

@@ -1,5 +1,6 @@
 """The summary's list of excluded attempts."""
 
+import shutil
 from dataclasses import replace
 
 from lab.claims import history
@@ -11,12 +12,18 @@ from tests.conftest import ROOT
 from tests.helpers import bundled_results
 
 
-def test_excluded_attempts_of_the_user_precede_those_of_the_reference():
+def test_excluded_attempts_of_the_user_precede_those_of_the_reference(tmp_path):
     attempt = bundled_results.list_attempts()[0]
     (reference,) = read_all([attempt], history.read(ROOT / "CLAIM.md"))
     later = "2030-01-01T00:00:00+00:00"
     own = [
-        replace(reference, is_reference=False, run_id=name, path=reference.path.with_name(name), started=later)
+        replace(
+            reference,
+            is_reference=False,
+            run_id=name,
+            path=shutil.copytree(reference.path, tmp_path / name),
+            started=later,
+        )
         for name in ("first", "second")
     ]
 

@@ -10,7 +10,7 @@ from lab.experiment.loading import read_experiment
 from lab.experiment.loads import SPIN
 from lab.results.earlier.revisions import CURRENT, FIRST_WITH_WRITTEN_LOADS, list_missed_changes
 from lab.results.store import Store
-from lab.stages.cpu.loads import Demand, describe_demand
+from lab.stages.cpu.loads import Demand, describe_demand, select_neighbours
 from lab.stages.cpu.stage import STAGE
 from lab.stages.cpu.window import DEMAND, find_problems, parse_window
 from tests.cli.test_current_results import edit
@@ -38,7 +38,8 @@ def load(folder, cases):
 )
 def test_the_demand_on_four_cpus(tmp_path, cases, expected):
     experiment = load(tmp_path, cases)
-    assert describe_demand(experiment, "web", 4, {}) == replace(expected, cpus=4)
+    (neighbour,) = select_neighbours(experiment)
+    assert describe_demand(experiment, "web", neighbour, 4, {}) == replace(expected, cpus=4)
     assert " ".join(STAGE.manifests(experiment)["web"].split()).count(SPIN.strip()) == expected.target
 
 

@@ -127,6 +127,7 @@ def respond(stderr=""):
 
 def resize_sidecar(stderr=""):
     ctx = MagicMock()
+    ctx.experiment.substitute.return_value = None
     ctx.kubectl.get.return_value = {"spec": {"containers": [{"name": "app"}]}}
     ctx.kubectl.call.return_value = respond(stderr)
     return execute(ctx, Step(name="a", resize=Resize(pod="web", container="proxy", limits={"cpu": "1"})))

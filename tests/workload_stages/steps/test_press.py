@@ -21,7 +21,7 @@ OBSERVATION = (
 
 
 def build_raw(threshold, observed_mib, kernel_mib=1005):
-    """The steps are a press to 1000Mi, an apply and a release."""
+    """The steps are a press to 1000Mi, two applies, a release and a wait."""
     attempt = Store(PRESSURE.folder / "results").attempts(stage="steps")[-1]
     return {
         **attempt.raw(),
@@ -29,13 +29,14 @@ def build_raw(threshold, observed_mib, kernel_mib=1005):
         "1-available.txt": f"MemAvailable: {kernel_mib * 1024} kB",
         "1-evictions.log": "".join(map(OBSERVATION.format, observed_mib)),
         "2-evictions.log": "",
+        "3-evictions.log": "",
     }
 
 
 def test_the_steps_under_unseen_pressure_are_unknown_for_good():
     results = stage.parse(build_raw("1100Mi", [3000, 1200]))
 
-    assert [step.state is None for step in results.steps.values()] == [True, True, False]
+    assert [step.state is None for step in results.steps.values()] == [True, True, True, False, False]
     assert "1200 MiB as available when MemAvailable is 1005 MiB" in stage.STAGE.explain_missing(results)
     assert stage.STAGE.is_final(results)
 

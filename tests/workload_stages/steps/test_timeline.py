@@ -109,9 +109,6 @@ def test_a_step_can_wait_for_the_decision_to_evict(count, is_met):
     assert wait.probe(ctx, args, SimpleNamespace(cursor=None))[0] is is_met
 
 
-def test_a_verdict_warns_if_the_lab_replaced_the_restart_policy():
-    replaced, explicit = decide(
-        stage.STAGE, RAW, "steps.scratch.pods.scratch.restarts >= 0", "steps.loop.pods.loop.restarts >= 0"
-    )
-    assert re.match("warning: .*scratch restartPolicy: Never", replaced.reason)
-    assert (replaced.verdict, explicit.warning) == (Verdict.HELD, "")
+def test_the_replaced_restart_policy_decides_nothing_after_an_eviction():
+    (judgement,) = decide(stage.STAGE, RAW, "steps.scratch.pods.scratch.restarts == 0")
+    assert (judgement.verdict, judgement.warning) == (Verdict.HELD, "")
