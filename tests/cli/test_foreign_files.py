@@ -85,10 +85,11 @@ def test_a_merge_conflict_is_no_edit(folder):
     assert read_kept(folder) == set()
 
 
-def test_the_summary_of_every_release_is_recognized():
+def test_the_summary_of_every_release_since_0_4_is_recognized():
     files = [*RELEASED.glob("summaries/*.md"), *RELEASED.glob("*/results/summary.md")]
     assert len(files) > 20
-    assert [file for file in files if not is_generated(file.read_text())] == []
+    # The summaries of 0.2 have no last line that names the lab, so they are kept like those of the user.
+    assert {file.parts[-3] for file in files if not is_generated(file.read_text())} == {"0.2.0-c-after", "0.2.0-d"}
 
 
 @pytest.mark.parametrize(("name", "report"), [("upgrade", "upgrade.md"), ("cure", "cpu.svg")])

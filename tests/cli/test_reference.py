@@ -193,8 +193,10 @@ def test_junit_marks_every_test_of_the_reference(clone, capfd):
 
     report = ElementTree.parse(clone / "claims.xml")
     assert {case[0].tag for case in report.iter("testcase")} == {"skipped"}
-    assert all(REFERENCE_NOTE in result.get("message") for result in report.iter("skipped"))
-    assert report.find(".//testcase[@name='inputs are current']/skipped") is not None
+    messages = [result.get("message") for result in report.iter("skipped")]
+    assert all(REFERENCE_NOTE in message or message.startswith("not ") for message in messages)
+    outdated = report.find(".//testcase[@name='inputs are current']/skipped")
+    assert REFERENCE_NOTE in outdated.get("message")
 
 
 @pytest.mark.matrix

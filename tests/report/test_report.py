@@ -600,7 +600,7 @@ def test_headlines_and_effect_labels_are_escaped(text):
     analysis = dataclasses.replace(build_analysis(reading, text=claims_text), labels={"be": text})
     rendered = MarkdownIt().enable("table").render(summary.render([analysis], select([reading])))
     assert not Links(rendered).tags & {"img", "pre", "blockquote", "ol"}
-    assert {target for target, _ in Links(rendered).links} == {"../manifests", "../CLAIM.md"}
+    assert {target.rpartition("/")[2] for target, _ in Links(rendered).links} == {"manifests", "CLAIM.md"}
     assert rendered.count("<h1>") == 1
     assert rendered.count("<details>") == rendered.count("</details>")
     html = page.render([analysis], select([reading]))

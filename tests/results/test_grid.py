@@ -23,6 +23,7 @@ from lab.report.summary.blocks import Bullets, Collapsed, Heading
 from lab.report.summary.layout import lay_out
 from lab.results.earlier.revisions import CURRENT, REVISION
 from lab.results.grid import build_grid
+from lab.results.identity import node_setup
 from lab.results.identity.compare import identify_plan
 from lab.results.reading import Reading
 from lab.results.standing import State
@@ -149,7 +150,9 @@ class Folder:
                 same = [
                     old for old in self.attempts if (old.entry, old.reps) == (new.entry, new.reps) and self.fits(old)
                 ]
-                plan = partial(identify_plan, store(new).stamp, describe(kind))
+                plan = partial(
+                    replace, identify_plan(store(new).stamp, describe(kind)), setup=node_setup.read(store(new))
+                )
                 needs_run = grid.look_up(store(new).cell, stage, plan).needs_run
                 assert needs_run == (not same or same[-1].has_failed)
                 if not needs_run:

@@ -382,6 +382,6 @@ def test_a_rejected_object_has_a_few_reasons_unless_all_are_asked_for(check, fla
 
     _, text, _ = check(flags=flags, a=(ACCEPTED, many), b=(ACCEPTED, REJECTED))
 
-    assert text.count(REQUIRED) == shown
+    assert sum(f"spec.{field}: {REQUIRED}" in text for field in "abcdefgh") == shown
     assert REASON in text
     assert ("5 further reasons" in text) is (shown == 3)

@@ -171,8 +171,7 @@ def test_a_share_that_the_processes_cap_is_not_attributed_to_the_weights(measure
 
 def test_a_share_that_a_limit_caps_is_not_attributed_to_the_weights(measured):
     reading = pick(measured, "cpu")
-    raw = dict(reading.raw())
-    raw["pods-1-cpu-ctl.json"] = raw["pods-1-cpu-ctl.json"].replace('"cpu": "1"', '"cpu": "550m"')
+    raw = {name: text.replace('"cpu": "1"', '"cpu": "550m"') for name, text in reading.raw().items()}
     (analysis,), _ = analyse([replace(reading, observation=by_name["cpu"].parse(raw))])
 
     control, _ = explain_stage(analysis.group.tables["cpu"], {})
