@@ -26,9 +26,9 @@ def explain(doubts: Sequence[Doubt], stand_ins: StandIns, claimed: Collection[st
         names = ", ".join(sorted({doubt.read.name for doubt in members}))
         clause = f"the lab {' and '.join(actions)}, which can decide {names}: {remedy}"
         if all(doubt.decision.ends_with_load for doubt in members):
-            clause += (
-                f". To assume instead that the program idles, add busy = 0 under {_name_tables(members, stand_ins)}"
-            )
+            by_load = group_pairs((_choose_load(doubt, stand_ins), doubt) for doubt in members)
+            offers = [f"{load} under {_name_tables(group, stand_ins)}" for load, group in by_load.items()]
+            clause += f". To assume instead {', and '.join(offers)}"
         clauses.append(clause)
     return "; ".join(clauses)
 
@@ -53,6 +53,13 @@ def _choose_remedy(doubt: Doubt, stand_ins: StandIns, claimed: Collection[str]) 
     if not conditions:
         return USE_REAL_IMAGES
     return f"{USE_REAL_IMAGES}, in an experiment of its own {', and '.join(conditions)}"
+
+
+def _choose_load(doubt: Doubt, stand_ins: StandIns) -> str:
+    """Return the assumption that fits a container. A Job whose program idled would never succeed."""
+    if stand_ins.pods[doubt.pod].runs_to_completion(doubt.container):
+        return "that the program completes, add lives_s = 1"
+    return "that the program idles, add busy = 0"
 
 
 def _name_tables(doubts: Sequence[Doubt], stand_ins: StandIns) -> str:

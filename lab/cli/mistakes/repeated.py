@@ -61,9 +61,9 @@ class WarningCommand(TyperCommand):
         for option in self.params:
             if isinstance(option, TyperOption) and not (option.is_flag or option.count):
                 value_options += option.opts
-        for option, value in pairwise(args):
-            if option in value_options and value.startswith("-") and value in known:
-                raise UsageError(f"{option} needs a value, but {value} follows it")
+        for flag, value in pairwise(args):
+            if flag in value_options and value.startswith("-") and value in known:
+                raise UsageError(f"{flag} needs a value, but {value} follows it")
         check_operands(CommandLine(name=str(self.name), arguments=args, value_options=value_options))
 
     def _collect_values(self, ctx: Any, args: list[str]) -> dict[str, list[str]]:

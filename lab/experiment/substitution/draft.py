@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from copy import deepcopy
 from dataclasses import dataclass, field
 from typing import Any
@@ -163,7 +163,7 @@ class Substituted:
         return [row.describe(names) for row, names in self.changes.items()]
 
 
-def apply_rows(rows: tuple[Substitution, ...], draft: Draft) -> Iterator[tuple[Substitution, list[str]]]:
+def apply_rows(rows: Iterable[Substitution], draft: Draft) -> Iterator[tuple[Substitution, list[str]]]:
     """Edit the draft. Yield the rows that had an effect, with the names to report."""
     for row in rows:
         if row.real_images not in (None, draft.real_images):

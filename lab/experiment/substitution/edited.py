@@ -51,6 +51,13 @@ class EditedPod:
         """The names of the containers and init containers."""
         return [str(container.get("name")) for container in self.containers]
 
+    def runs_to_completion(self, name: str) -> bool:
+        """Return whether a container is meant to exit, as an init container and that of a Job are."""
+        for container in list_mappings(self.original, "initContainers"):
+            if container.get("name") == name:
+                return container.get("restartPolicy") != "Always"
+        return self.original.get("restartPolicy") in ("Never", "OnFailure")
+
     def list_predecessors(self, name: str) -> list[str]:
         """Return the containers that can delay the start of this one: earlier init containers and postStart hooks."""
         init_containers = list_mappings(self.original, "initContainers")

@@ -409,6 +409,14 @@ def test_the_remedy_removes_the_warning(warn):
     assert warn(f"{WEB}.restarts", container=container, cases="[cases.web]\nbusy = 0\n") == ""
 
 
+@pytest.mark.parametrize("policy", ["Never", "OnFailure"])
+def test_the_load_for_a_job_lets_it_complete(warn, policy):
+    pod = {"container": {"command": ["migrate"]}, "spec": {"restartPolicy": policy}}
+    value = f"{WEB}.containers.app.exit_code"
+    assert warn(value, **pod).endswith("that the program completes, add lives_s = 1 under [cases.web]")
+    assert warn(value, cases="[cases.web]\nlives_s = 1\n", **pod) == ""
+
+
 def test_the_remedy_names_what_the_plan_would_refuse_beside_real_images(warn):
     cases = "[stages]\nclass = {}\nsteps = {}\n[cases.other]\nmemory_mib = 5\n"
     warning = warn(f"{WEB}.restarts", cases=cases, **SERVER)
