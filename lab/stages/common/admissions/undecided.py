@@ -65,8 +65,10 @@ def find_candidates(stage: StagePods, experiment: Experiment) -> dict[str, str]:
     for finder in finders:
         for namespace, reason in finder:
             reasons.setdefault(namespace, reason)
-    reasons.pop(NAMESPACE, None)
-    return reasons
+    # As with helm, an object cannot be installed into a namespace that already has one of its kind and name.
+    loose = {(obj.kind, obj.name) for obj in layout.objects if not obj.written}
+    taken = {obj.written for obj in layout.objects if (obj.kind, obj.name) in loose}
+    return {name: reason for name, reason in reasons.items() if name not in (NAMESPACE, *taken)}
 
 
 def _pair(obj: Resident, subject: Resident) -> Candidates:
