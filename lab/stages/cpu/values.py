@@ -96,6 +96,7 @@ ROUND = Record[Shares](
 RECORD = Record[Shares](
     [
         Collection("", ROUND, _select_rounds),
+        Alias(Collection("neighbours", ROUND, _select_rounds, "neighbour")),
         # Without the name of a neighbour, a claim reads the values beside the first one.
         Alias(Include(ROUND, lambda shares: shares)),
         # The names of earlier releases.
@@ -103,6 +104,5 @@ RECORD = Record[Shares](
         Alias(Field("control_all", lambda shares: _read_cores(shares, 0))),
         Alias(Field("empty", lambda shares: _compute_median(_read_cores(shares, -1)))),
         Alias(Field("empty_all", lambda shares: _read_cores(shares, -1))),
-    ],
-    extras=[Alias(Collection("neighbours", ROUND, _select_rounds, "neighbour"))],
+    ]
 )
