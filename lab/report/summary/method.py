@@ -65,6 +65,7 @@ def _describe_threshold(tables: list[StageTable]) -> Iterator[str]:
     chosen = [table for table in tables if eviction_threshold.INPUT not in table.attempts[0].stamp.inputs]
     if thresholds := list(dict.fromkeys(table.setup[node_setup.THRESHOLD] for table in chosen)):
         yield f"The lab set the kubelet's hard eviction threshold for `memory.available` to {' or '.join(thresholds)}."
+        yield "To be sure of the same threshold, write it as `evictionHard` under `[kubelet]`."
 
 
 def _format_toml(table: StageTable, analysis: Analysis) -> str:

@@ -22,7 +22,7 @@ OWN_PODS = ("probe",)
 NONE = "none"
 NOT_RECORDED = "not recorded"
 SCHEDULED = "through the scheduler"
-DEFAULT_LOADS = {"cpu": "the stage's busy processes"}
+DEFAULT_LOADS = {"cpu": "none, so the stage keeps it busy"}
 """What the first container of a pod without a load runs, in the stages in which it does not just sleep."""
 
 

@@ -39,7 +39,7 @@ WEIGHTS_CAPTION = (
 )
 RECEIVED_CAPTION = "The received CPU is the median of a version's repetitions"
 PREDICTED_CAPTION = (
-    "The prediction is the pod's share by cpu.weight, or all that the neighbour cannot use, "
+    "The prediction is the pod's share by cpu.weight or, if that is more, all that the neighbour cannot use, "
     "but at most its limit and one core for each busy process"
 )
 

@@ -43,11 +43,11 @@ def describe_conditions(step: JSON) -> str:
     """Return what a step waits for.
 
     >>> describe_conditions({"delete": "web", "after": "pod web Ready", "deadline_s": 300})
-    'before the action: pod web Ready; after it: gone, and settled (at most 300 s)'
+    'before the action: pod web Ready; after it: gone by default, and settled (at most 300 s)'
     """
     text = str(step.get("wait") or step.get("until", DEFAULT_CONDITION))
     if "delete" in step:
-        text = f"gone, and {text}" if step.get("until_gone", True) else f"{text}, but not until gone"
+        text = f"gone by default, and {text}" if step.get("until_gone", True) else f"{text}, but not until gone"
     if after := step.get("after"):
         text = f"before the action: {after}; after it: {text}"
     return f"{text} (at most {step['deadline_s']:g} s)" if "deadline_s" in step else text
