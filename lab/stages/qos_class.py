@@ -10,6 +10,7 @@ from lab.experiment.model import Experiment
 from lab.parsers.node import NodeSnapshot, parse_snapshot
 from lab.rules import cgroups
 from lab.rules.qos import Behaviour, classify
+from lab.stages.common.cluster_state import read_state
 from lab.stages.common.collecting import snapshot
 from lab.stages.common.collecting.context import StageContext
 from lab.stages.common.contract import Stage
@@ -117,7 +118,11 @@ STAGE: Stage[NodeSnapshot] = Stage(
     version=1,
     scripts=("labnode.py", "pod_cgroups.py", "oci_image.py", "pause.py", "node_facts.sh"),
     pods=pods,
-    use=PodUse(settings=("pods", "objects"), companions=lambda experiment: ("critical",)),
+    use=PodUse(
+        settings=("pods", "objects"),
+        companions=lambda experiment: ("critical",),
+        read_states=lambda raw, observation: {"": read_state(raw["pods.json"], is_own=lambda pod: True)},
+    ),
     manifests=manifests,
     seconds=lambda experiment, options: 2.0 + 3.0 * len(pods(experiment)),
     collect=collect,

@@ -47,6 +47,11 @@ class Folder:
     def get_namespace(self, obj):
         return obj["metadata"].get("namespace", self.namespace or self.name)
 
+    @property
+    def meets_quota(self):
+        """Whether a quota of the user reaches a workload."""
+        return not self.list_namespaces(*KINDS).isdisjoint(self.list_namespaces("ResourceQuota"))
+
     def list_namespaces(self, *kinds):
         """Return the namespaces that have one of these kinds, or by default anything."""
         kinds = kinds or (*KINDS, "LimitRange", "ResourceQuota")

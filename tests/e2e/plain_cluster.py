@@ -258,9 +258,8 @@ def ask_default_quota(cluster, folders, outcomes):
     """If no quota of the user reaches a pod, the stage has one that forbids BestEffort pods. Record its answers."""
     namespaces = set()
     for folder in folders:
-        of_pods = folder.list_namespaces(*KINDS)
-        if folder.has_default_quota and of_pods.isdisjoint(folder.list_namespaces("ResourceQuota")):
-            namespaces |= of_pods
+        if folder.has_default_quota and not folder.meets_quota:
+            namespaces |= folder.list_namespaces(*KINDS)
     quotas = [build_object("v1", "ResourceQuota", "default", name, spec=NO_BEST_EFFORT) for name in namespaces]
     create(cluster, [add_labels(quota, OWNER) for quota in quotas])
     wait_for_quotas(cluster)

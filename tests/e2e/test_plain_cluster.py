@@ -21,8 +21,8 @@ from tests.e2e.plain_cluster import collect_outcomes
 pytestmark = [pytest.mark.scenario, pytest.mark.ci]
 
 FOLDERS = generate(SEED, 30)
-IN_CI = [FOLDERS[number] for number in (11, 12, 24, 3, 15, 5, 17, 29, 19, 20, 10)]
-"""One folder for each theme, in the order of the themes. They also have every layout."""
+IN_CI = [FOLDERS[number] for number in (11, 12, 24, 3, 15, 5, 17, 29, 19, 20, 10, 23)]
+"""One folder for each theme, in the order of the themes, and one with a sidecar. They also have every layout."""
 STAGES = ("class", "kernel", "quota")
 PLAN = build_plan(*STAGES)
 REQUIRED_CASES = {
@@ -124,6 +124,8 @@ def write_folder(path, folder, comparisons):
         settings.append(f"[stages.{stage}]")
         if stage == "quota" and not folder.has_default_quota:
             settings.append("default_quota = false")
+        elif stage == "quota" and not folder.meets_quota:
+            settings.append("default_quota = true")
     claims = [comparison.format_claim(name) for name, comparison in comparisons.items()]
     (path / "manifests").mkdir(parents=True, exist_ok=True)
     (path / "manifests/cases.toml").write_text(format_namespace(folder.namespace) + "\n".join(settings))

@@ -43,7 +43,7 @@ def _edit_pods(stage: Stage, experiment: Experiment) -> dict[str, EditedPod]:
 
 
 def _plan_states(stage: Stage, experiment: Experiment, threshold: str) -> States:
-    if stage.name not in (*WORKLOAD_STAGES, "quota"):
+    if stage.name not in (*WORKLOAD_STAGES, "class", "kernel", "quota"):
         return {}
     memory = experiment.node.memory_mib * MIB - parse_quantity(threshold)
     allocatable = {} if stage.name == "quota" else {"cpu": experiment.node.cpus, "memory": int(memory)}
@@ -52,7 +52,7 @@ def _plan_states(stage: Stage, experiment: Experiment, threshold: str) -> States
         # The API server will name a malformed field.
         with suppress(ParseError):
             pods[name] = _plan_pod(name, experiment, allocatable)
-    state = ClusterState(pods=pods, allocatable=allocatable)
+    state = ClusterState(pods=pods, allocatable=allocatable if stage.name in WORKLOAD_STAGES else {})
     return dict(_follow_steps(experiment.step_tables, state)) if stage.name == "steps" else {"": state}
 
 

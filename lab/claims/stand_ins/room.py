@@ -129,6 +129,9 @@ def _check_quotas(
         if crowded:
             decision = _omit_replicas(causes, written, values.QUOTA | values.RUNNING)
             yield from _refuse(decision, crowded, state, arrivals)
+        # A cluster has no value at all of a pod whose first replica it refuses.
+        if causes and (excluded := _find_crowded(demands, hard, only_first=True)):
+            yield Addition(decision=_omit_replicas(causes, written, values.OF_POD), pods=excluded)
         counts = [_count_workload(name, written, turns) for name in workloads]
         counts = [demand for demand in counts if written.pods[demand.name].namespace == quota.namespace]
         if crowded := _find_crowded(counts, hard):
@@ -179,16 +182,24 @@ def _count_workload(name: str, written: Written, turns: Mapping[str, int]) -> _D
     return _Demand(name=name, turn=(turns.get(name, 0),), usage=usage, replicas=1)
 
 
-def _find_crowded(demands: Sequence[_Demand], capacity: Mapping[str, Fraction]) -> list[str]:
-    """Return the pods of which a replica may not fit, because all demands up to their turn exceed the capacity."""
+def _find_crowded(
+    demands: Sequence[_Demand], capacity: Mapping[str, Fraction], *, only_first: bool = False
+) -> list[str]:
+    """Return the pods of which a replica may not fit, because all demands up to their turn exceed the capacity.
+
+    With ``only_first``, the further replicas of the pod itself do not count.
+    """
     crowded = []
     total: Usage = defaultdict(Fraction)
     for _, batch in sorted(group_pairs((demand.turn, demand) for demand in demands).items()):
         for demand in batch:
             for resource, quantity in demand.usage.items():
                 total[resource] += quantity * demand.replicas
-        exceeded = [resource for resource, limit in capacity.items() if total[resource] > limit]
-        crowded += [demand.name for demand in batch if any(map(demand.usage.get, exceeded))]
+        for demand in batch:
+            further = max(demand.replicas - 1, 0) if only_first else 0
+            used = [resource for resource in capacity if demand.usage.get(resource)]
+            if any(total[resource] - further * demand.usage[resource] > capacity[resource] for resource in used):
+                crowded.append(demand.name)
     return crowded
 
 

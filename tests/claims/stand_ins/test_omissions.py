@@ -81,6 +81,13 @@ def test_replicas_decide_the_admission_only_of_pods_that_would_exceed_a_quota(wa
     assert names == decided
 
 
+@pytest.mark.parametrize(("pods", "decided"), [("4", []), ("3", ["second"]), ("2", ["second"])])
+def test_replicas_decide_all_values_of_a_pod_for_which_they_leave_no_quota(warn, pods, decided):
+    objects = build_deployment("first", 3), build_deployment("second"), build_quota({"pods": pods})
+    names = ("first", "second")
+    assert [name for name in names if warn(f"pods.{name}.status_class", *objects, stage="class", cases="")] == decided
+
+
 def test_under_pressure_replicas_decide_an_eviction_but_no_order(warn):
     objects = build_deployment("first", 2), build_deployment("second")
     cases = STEPS % PRESS
