@@ -79,7 +79,10 @@ def decode_text(data: bytes, name: str) -> str:
     _check_size(len(data), name)
     if compression := _COMPRESSED.match(data):
         raise UnreadableText(name, f"compressed with {compression.lastgroup}; unpack it first")
-    text = data.decode(json.detect_encoding(data), errors="replace")
+    encoding = json.detect_encoding(data)
+    # A file of git-crypt starts with NUL too. In UTF-16 without a BOM, most characters have one.
+    is_binary_data = encoding.endswith(("-be", "-le")) and data.count(0) * 8 <= len(data)
+    text = data.decode("utf-8" if is_binary_data else encoding, errors="replace")
     if "\0" in text:
         line = text.count("\n", 0, text.index("\0")) + 1
         raise UnreadableText(name, f"not a text file: line {line} has a NUL character")

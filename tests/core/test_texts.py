@@ -78,3 +78,9 @@ def test_files_that_cannot_be_read(tmp_path: Path):
 def test_a_printable_text_is_one_line_without_terminal_codes():
     assert printable("web\x1b[2J\n\u202ex \ud83d") == r"web\x1b[2J\n\u202ex " + "\ufffd"
     assert printable("Überraschung 👩‍🚀 | <a>") == "Überraschung 👩‍🚀 | <a>"
+
+
+@pytest.mark.parametrize("start", [b"\0GITCRYPT\0", b"A\0"])
+def test_binary_data_that_starts_like_utf_16_is_no_text(start):
+    with pytest.raises(UsageError, match="not a text file"):
+        decode_text(start + bytes(range(1, 256)), "locked.yaml")
