@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
 
-from lab.claims.stand_ins import neighbours, room, webhooks
+from lab.claims.stand_ins import namespaces, neighbours, room, webhooks
 from lab.claims.stand_ins.sources import trace
 from lab.claims.stand_ins.written import Written
 from lab.core.model import JSON
@@ -71,6 +71,8 @@ class StandIns:
             additions += webhooks.list_additions(written.webhooks, self._states)
             additions += room.list_additions(written, self.steps, self._states)
             additions += neighbours.list_additions(self.pods, written, self._states)
+        if written.reusing_steps:
+            additions += namespaces.list_additions(written.reusing_steps, self.steps, self._states)
         return additions
 
     def _list_moments(self, read: Read) -> list[str | None]:

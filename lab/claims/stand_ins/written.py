@@ -6,6 +6,7 @@ from collections.abc import Iterator
 
 from msgspec import Struct, convert, structs, to_builtins
 
+from lab.claims.stand_ins.namespaces import list_reusing_steps
 from lab.claims.stand_ins.webhooks import OmittedWebhook, list_omitted
 from lab.core.model import JSON
 from lab.experiment import isolation
@@ -49,6 +50,8 @@ class Written(Struct, frozen=True, kw_only=True, omit_defaults=True):
     pods: dict[str, WrittenPod] = {}
     quotas: tuple[WrittenQuota, ...] = ()
     webhooks: tuple[OmittedWebhook, ...] = ()
+    reusing_steps: tuple[str, ...] = ()
+    """The steps that use a deleted Namespace again, which has had a PersistentVolumeClaim."""
     has_article_threshold: bool = False
     """Whether the kubelet evicts at 2Gi because the lab has chosen that."""
     asks_for_article_quota: bool = False
@@ -99,6 +102,7 @@ def _describe(stage: StagePods, experiment: Experiment) -> Written:
         pods=pods,
         quotas=tuple(quotas),
         webhooks=tuple(list_omitted(layout)),
+        reusing_steps=tuple(list_reusing_steps(layout)),
         asks_for_article_quota=experiment.asks_for_article_quota,
         has_other_stages=not set(experiment.stages) <= set(WORKLOAD_STAGES),
         obstacles=tuple(dict.fromkeys(_list_obstacles(experiment))),

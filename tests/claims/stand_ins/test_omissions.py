@@ -1,11 +1,17 @@
 """What never reaches the node: further replicas, webhooks, and the memory that the article's threshold withholds."""
 
+from dataclasses import replace
+
 import pytest
 import yaml
 
 from lab.claims.language import Claim
+from lab.claims.stand_ins.planned import plan_stand_ins
+from lab.core.reads import Read
 from lab.experiment.loading import read_experiment
 from lab.runner.claim_check import list_warnings
+from lab.stages import by_name
+from lab.stages.common.cluster_state import ClusterState
 from lab.stages.quota import has_default_quota
 
 STEPS = 'steps = [{ name = "a", apply = ["first"] }, { name = "b", apply = ["second"] }%s]\n'
@@ -142,3 +148,31 @@ def test_the_threshold_of_the_article_decides_a_pod_that_would_fit_with_the_defa
 )
 def test_the_quota_of_the_article_gives_way_to_one_that_reaches_the_pods(tmp_path, quota, cases, is_added):
     assert has_default_quota(load(tmp_path, [build_deployment("first"), *quota], cases)) == is_added
+
+
+@pytest.mark.parametrize(
+    ("kind", "applied", "is_refused", "is_decided"),
+    [
+        ("PersistentVolumeClaim", '"preview", "site"', True, True),
+        ("PersistentVolumeClaim", '"preview", "site"', False, False),
+        ("PersistentVolumeClaim", '"site"', True, False),
+        ("ConfigMap", '"preview", "site"', True, False),
+    ],
+)
+def test_a_claim_that_holds_a_deleted_namespace_decides_a_refusal(tmp_path, kind, applied, is_refused, is_decided):
+    site = build_deployment("site")
+    site["metadata"]["namespace"] = "preview"
+    objects = [
+        {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "preview"}},
+        {"apiVersion": "v1", "kind": kind, "metadata": {"name": "data", "namespace": "preview"}},
+        site,
+    ]
+    cases = f"""steps = [
+        {{ name = "a", apply = ["preview", "data"] }},
+        {{ name = "b", delete = "preview" }},
+        {{ name = "c", apply = [{applied}] }},
+    ]"""
+    planned = plan_stand_ins(by_name["steps"], load(tmp_path, objects, cases), has_article_threshold=False)
+    measured = replace(planned, read_states=lambda: {"c": ClusterState(pods={}, is_refused=is_refused)})
+
+    assert bool(measured.find_doubts([Read(owner="step", name="answer", step="c")])) is is_decided
