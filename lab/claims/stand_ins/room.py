@@ -52,7 +52,7 @@ def list_additions(written: Written, steps: Sequence[JSON], states: States) -> I
     for name in replicated:
         if not written.pods[name].replicas:
             yield Addition(decision=_omit_replicas([name], written, values.SCHEDULING | values.EXISTENCE), pods=[name])
-    turns = {} if steps else {name: number for number, name in enumerate(written.pods)}
+    turns = {} if steps else {name: pod.position for name, pod in written.pods.items()}
     tables = {step["name"]: step for step in steps}
     has_threshold = written.has_article_threshold
     for number, (moment, state) in enumerate(states.items()):

@@ -25,6 +25,8 @@ class WrittenPod(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """A pod, and the workload from which it comes."""
 
     namespace: str
+    position: int = 0
+    """Its place in the order in which the stage lists the pods. A stored record has its keys sorted."""
     kinds: tuple[str, ...] = ("Pod",)
     """The kinds from its workload down to the pod."""
     replicas: int = 1
@@ -45,7 +47,7 @@ class WrittenQuota(Struct, frozen=True, kw_only=True, omit_defaults=True):
 
 
 class Written(Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """The record for one stage. ``pods`` has them in the order in which the stage lists them."""
+    """The record for one stage."""
 
     pods: dict[str, WrittenPod] = {}
     quotas: tuple[WrittenQuota, ...] = ()
@@ -78,10 +80,11 @@ def read_written(record: JSON) -> Written:
 def _describe(stage: StagePods, experiment: Experiment) -> Written:
     layout = StageLayout(stage, experiment)
     pods = {}
-    for pod in layout.pods:
+    for position, pod in enumerate(layout.pods):
         if case := experiment.cases.get(pod.name):
             pods[pod.name] = WrittenPod(
                 namespace=pod.namespace,
+                position=position,
                 kinds=pod.kinds,
                 replicas=experiment.replicas.get(pod.name, 1),
                 loaded=tuple(case.loaded_containers),

@@ -1,12 +1,15 @@
 """What never reaches the node: further replicas, webhooks, and the memory that the article's threshold withholds."""
 
+import json
 from dataclasses import replace
 
 import pytest
 import yaml
+from msgspec import to_builtins
 
 from lab.claims.language import Claim
 from lab.claims.stand_ins.planned import plan_stand_ins
+from lab.claims.stand_ins.written import read_written
 from lab.core.reads import Read
 from lab.experiment.loading import read_experiment
 from lab.runner.claim_check import list_warnings
@@ -92,6 +95,17 @@ def test_replicas_decide_all_values_of_a_pod_for_which_they_leave_no_quota(warn,
     objects = build_deployment("first", 3), build_deployment("second"), build_quota({"pods": pods})
     names = ("first", "second")
     assert [name for name in names if warn(f"pods.{name}.status_class", *objects, stage="class", cases="")] == decided
+
+
+def test_a_stored_record_keeps_the_order_of_the_pods(tmp_path):
+    objects = build_deployment("web", 2), build_deployment("db"), build_quota({"pods": "2"})
+    planned = plan_stand_ins(by_name["quota"], load(tmp_path, objects, ""), has_article_threshold=False)
+    record = json.dumps(to_builtins(planned.written), sort_keys=True)
+    stored = replace(planned, written=read_written(json.loads(record)))
+
+    assert [name for name in ("web", "db") if stored.find_doubts([Read(owner="pod", name="answer", pod=name)])] == [
+        "db"
+    ]
 
 
 def test_under_pressure_replicas_decide_an_eviction_but_no_order(warn):
