@@ -11,7 +11,7 @@ from lab.cli.main import COMMANDS, build_app, format_description, main
 from lab.core.model import EXIT_OK
 
 WIDTH = 80
-NAMES = [name for commands in COMMANDS.values() for name in commands]
+NAMES = [name for commands in COMMANDS.values() for name, (target, _) in commands.items() if target.startswith("lab.")]
 
 
 @pytest.fixture
@@ -63,18 +63,14 @@ def test_the_common_options_come_first(read_help, name):
 
 
 @pytest.mark.parametrize(
-    ("name", "default"),
-    [
-        ("run", "Default: digitalocean if a DigitalOcean token is set, otherwise local."),
-        ("try", "Default: local, even if a DigitalOcean token is set."),
-    ],
+    ("name", "default"), [("run", "Default: digitalocean if a DigitalOcean token is set, otherwise local.")]
 )
 def test_each_subcommand_names_its_own_default_provider(read_help, name, default):
     words = read_help(name).replace("│", " ").split()
     assert default in " ".join(words)
 
 
-@pytest.mark.parametrize("name", ["run", "try", "why", "scan", "summary"])
+@pytest.mark.parametrize("name", ["run", "summary"])
 def test_the_examples_are_valid_command_lines(read_help, name):
     examples = re.findall(rf"^ lab {name}\b(.*)", read_help(name), flags=re.MULTILINE)
     assert len(examples) >= 2

@@ -39,16 +39,11 @@ def repository(monkeypatch):
         (["run", *VERSIONS, "--provider", "digitalocean"], "DIGITALOCEAN_TOKEN"),
         (["run", "--preset", "none"], "none"),
         (["run", "nowhere", *VERSIONS], "nowhere"),
-        (["try", "nowhere.yaml", *VERSIONS], "nowhere.yaml"),
-        (["try", "nowhere.yaml", "--context", "prod"], "--context"),
-        (["try", "nowhere.yaml", "--live", *VERSIONS, "--cpu"], "--versions, --cpu"),
-        (["try", "nowhere.yaml", "--live", "--artifacts", "binaries"], "--artifacts"),
         (["new", "README.md"], "README.md"),
         (["down", "none"], "none"),
         (["ssh", "none"], "none"),
         (["diff", "1.36", "1.99", "--results", "none"], "1.36"),
     ],
-    ids=" ".join,
 )
 def test_invalid_arguments_are_reported_in_one_line(capfd, args, message):
     assert main(args) == EXIT_USAGE
@@ -80,9 +75,7 @@ def results(tmp_path):
         (["summary"], {"cell", "stage", "claim", "outcome", "reason"}),
         (["diff", "1.36", "1.37"], {"values"}),
         (["doctor"], {"what", "state", "fix"}),
-        (["scan", "manifests"], {"causes"}),
     ],
-    ids=lambda value: value[0] if isinstance(value, list) else "",
 )
 def test_stdout_is_valid_json_with_the_expected_keys(capfd, monkeypatch, results, args, keys):
     monkeypatch.setattr("lab.kubernetes.Kubernetes.probe_download", lambda *_: None)
@@ -101,18 +94,6 @@ def test_new_overwrites_nothing(tmp_path, name, code):
     assert (set(tmp_path.rglob("*")) == before) == (code == EXIT_USAGE)
 
 
-def test_why_reports_unreadable_files_and_explains_the_others(tmp_path, capfd):
-    shutil.copy(ROOT / "tests/data/charts.yaml", tmp_path)
-    (tmp_path / "a-link.yaml").symlink_to("nowhere")
-    (tmp_path / "binary.yaml").write_bytes(b"\x1f\x8b")
-    (tmp_path / "deep.json").write_text('{"a":' * 300 + "1" + "}" * 300)
-    (tmp_path / "limits.yaml").write_text("apiVersion: v1\nkind: LimitRange\nmetadata: null\nspec: {limits: []}")
-    assert main(["why", str(tmp_path)]) == EXIT_USAGE
-    out, err = capfd.readouterr()
-    assert "CronJob backup" in out
-    assert all(name in err for name in ("a-link.yaml", "binary.yaml", "deep.json")), err
-
-
 def run_fresh(*argv):
     """Return the output of a command in a new process, and the modules that it imported."""
     script = "import sys; from lab.cli.main import main; main(); print(*sys.modules, file=sys.stderr)"
@@ -120,14 +101,6 @@ def run_fresh(*argv):
         [sys.executable, "-c", script, *argv], capture_output=True, text=True, check=True, timeout=60
     )
     return result.stdout, set(result.stderr.split())
-
-
-@pytest.mark.matrix
-@pytest.mark.parametrize("command", ["scan", "why"])
-def test_scan_and_why_load_no_table_library(command):
-    out, modules = run_fresh(command, "tests/data/charts.yaml")
-    assert out
-    assert not modules & {"pandas", "tabulate"}
 
 
 def test_help_lists_all_subcommands_and_imports_none():

@@ -26,7 +26,6 @@ def lab(experiment, monkeypatch, capfd):
         (PLAN, "[node] cpus"),
         ("run --versions v1.37.1 --stage class --quick", "[node] cpus"),
         ("bisect . v1.36.5 v1.37.1 --quick", "[node] cpus"),
-        ("try manifests/pods.yaml --node-cpus 9", "--node-cpus"),
     ],
 )
 def test_user_mode_linux_has_eight_cpus(lab, line, setting):

@@ -68,7 +68,7 @@ def test_another_provider_refuses_the_flag(lab):
 
 
 @pytest.mark.matrix
-@pytest.mark.parametrize("subcommand", ["run", "try", "bisect", "doctor"])
+@pytest.mark.parametrize("subcommand", ["run", "bisect", "doctor"])
 def test_a_shared_flag_has_the_help_of_each_provider(lab, subcommand):
     _, output = lab(f"{subcommand} --help")
     for text in (

@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-import json
 import os
-import re
 import subprocess
 
 import pytest
@@ -13,7 +11,6 @@ from lab.claims import history
 from lab.results.reading import read
 from lab.results.store import Store
 from tests.conftest import NEWEST, ROOT
-from tests.kubernetes.kept import build_pod
 
 pytestmark = pytest.mark.e2e
 
@@ -50,20 +47,3 @@ def test_the_claims_of_a_stage_hold(attempts, stage):
     judgements = read(attempts[stage], history.read(ROOT / "CLAIM.md")).judgements
     assert {judgement.verdict for judgement in judgements} == {"HELD"}, judgements
     assert "root=/dev/vda" in attempts[stage].raw()["node-facts.txt"]
-
-
-def test_a_search_finds_the_limits_of_a_killed_and_of_a_thrashing_container(run_lab, tmp_path):
-    resources = {"requests": {"memory": "16Mi"}, "limits": {"memory": "48Mi"}}
-    for name, program in PROGRAMS.items():
-        pod = build_pod(name, {"command": ["sh", "-c", program], "resources": resources})
-        (tmp_path / f"{name}.json").write_text(json.dumps(pod))
-
-    manifests = [str(path) for path in tmp_path.iterdir()]
-    result = run_lab("try", *manifests, "--real-images", "--find-limit", "--duration=20")
-
-    print(result.stdout, result.stderr)
-    assert result.returncode == 0
-    output = " ".join(result.stdout.split())
-    limits_mib = dict(re.findall(r"Pod (\w+): container app survived \d+ s with a memory limit of (\d+)Mi", output))
-    assert 88 <= int(limits_mib["buffer"]) <= 104
-    assert 76 <= int(limits_mib["files"]) <= 96

@@ -4,12 +4,10 @@ from pathlib import Path
 
 import pytest
 
-from lab.cli.main import main
 from lab.experiment.cases import Case
 from lab.experiment.loading import assemble_experiment
 from lab.experiment.render import render_pod
 from lab.experiment.substitution.table import substitute
-from tests.conftest import NEWEST
 
 AWKWARD = Path(__file__).with_name("awkward.yaml")
 
@@ -71,17 +69,3 @@ def test_the_restart_policy_is_defaulted_only_for_a_load(load, written, policy):
 
 def test_a_removed_field_is_part_of_the_stamp():
     assert render_pod(apply(nodeSelector={"a": "valid"})) != render_pod(apply(nodeSelector={"a": "not valid"}))
-
-
-@pytest.mark.e2e
-def test_a_real_node_runs_it_next_to_a_pod_that_cannot_start(cache, artifacts, tmp_path, monkeypatch, capsys):
-    broken = "{apiVersion: v1, kind: Pod, spec: {containers: [{name: a, resources: {limits: {memory: 128m}}}]}}"
-    (tmp_path / "pods.yaml").write_text(f"{AWKWARD.read_text()}---\n{broken}")
-    monkeypatch.setenv("LAB_CACHE", str(cache))
-
-    code = main(["try", str(tmp_path / "pods.yaml"), "--versions", NEWEST, "--artifacts", str(artifacts)])
-
-    output = " ".join(capsys.readouterr().out.split())
-    assert code == 3
-    for text in ("Guaranteed", "0.3 CPUs", "96 MiB", "fractional byte value", "FailedCreatePodSandBox", "(kata)"):
-        assert text in output

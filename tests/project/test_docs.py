@@ -74,16 +74,6 @@ def test_no_code_in_the_readme_is_cut_off():
     assert max(map(len, lines)) <= GITHUB_COLUMNS
 
 
-@pytest.mark.parametrize(("subcommand", "code"), [("scan", 1), ("why", 0)])
-def test_the_commands_of_the_readme_show_the_finding(subcommand, code, monkeypatch, capfd):
-    monkeypatch.chdir(ROOT)
-    commands = [command for command in list_readme_commands() if command[0] == subcommand]
-    assert commands
-    for command in commands:
-        assert main(command) == code
-        assert "BestEffort" in capfd.readouterr().out
-
-
 def test_the_readme_tries_files_that_exist():
     files = [command[1] for command in list_readme_commands() if command[0] == "try"]
     assert files

@@ -49,7 +49,6 @@ def test_a_file_of_an_experiment_gets_its_folder(experiment, capfd, file):
         ("plan . --versions 1.36 1.37 --stages class kernel", "plan . --versions 1.36,1.37 --stages class,kernel"),
         ("plan --stage class, quota --versions 1.37", "plan --stage class,quota --versions 1.37"),
         ("plan --path 1.36 1.37", "plan --path 1.36,1.37"),
-        ("try web.yaml --versions 1.36 1.37", "try web.yaml --versions 1.36,1.37"),
     ],
 )
 def test_a_list_without_commas_gets_them(experiment, capfd, command, suggestion):
@@ -124,9 +123,6 @@ def test_an_option_is_no_item_of_a_list(experiment, capfd):
         ("summary 1.37 --check", "lab summary --check"),
         ("judge 1.36,1.37", "lab judge"),
         ("bisect v1.35.4 v1.35.12 --claim a", "lab bisect . v1.35.4 v1.35.12 --claim a"),
-        ("why web.yaml 1.36", "lab why web.yaml --versions 1.36"),
-        ("try 1.36,1.37", "lab try FILE --versions 1.36,1.37"),
-        ("scan . 1.36", "lab scan ."),
         ("summary report.html", "lab summary --html report.html"),
         ("summary . 'my report.HTML' --results r", "lab summary . --results r --html 'my report.HTML'"),
         ("summary junit.xml", "lab summary --junit junit.xml"),
@@ -135,11 +131,6 @@ def test_an_option_is_no_item_of_a_list(experiment, capfd):
         ("judge . all.csv --results=r", "lab export all.csv --experiment . --results=r"),
         ("summary report.json", "lab summary --json > report.json"),
         ("summary report.md", "lab summary"),
-        ("why deployment/web -n shop", "lab why --live deployment/web -n shop"),
-        ("why deployments.apps/web", "lab why FILE --name deployments.apps/web"),
-        ("why web.yaml sts/db", "lab why web.yaml --name sts/db"),
-        ("scan Pod/web", "lab why --live Pod/web"),
-        ("try deploy/web --versions 1.37", "kubectl get deploy/web -o yaml | lab try - --versions 1.37"),
     ],
 )
 def test_a_version_a_report_or_a_workload_gets_its_command(experiment, capfd, monkeypatch, command, suggestion):
@@ -155,13 +146,6 @@ def test_a_report_that_was_written_before_gets_its_option_too(experiment, capfd)
 @pytest.mark.parametrize("path", ["deploy/web.yaml", "charts/web", "d/web"])
 def test_a_missing_path_is_no_workload(experiment, capfd, path):
     assert "--live" not in fail(capfd, f"why {path}")
-
-
-@pytest.mark.parametrize("path", ["deploy/web", "1.37"])
-def test_a_file_may_have_the_name_of_a_workload_or_a_version(experiment, path):
-    Path(path).parent.mkdir(exist_ok=True)
-    Path(path).write_text(POD)
-    assert main(["why", path]) == EXIT_OK
 
 
 @pytest.mark.parametrize("name", ["1.37", "report.html"])
@@ -181,8 +165,6 @@ def test_an_experiment_may_have_the_name_of_a_version_or_a_report(experiment, no
         ("export manifests", "name the file to write, such as manifests/results.csv"),
         ("experiments", "run `make experiments VERSIONS=v1.37.1`"),
         ("plan \N{EM DASH}versions 1.37", "lab plan --versions 1.37"),
-        ("scan . \N{EN DASH}-strict", "lab scan . --strict"),
-        ("scan https://example.org/web.yaml --strict", "curl -fsSL https://example.org/web.yaml | lab scan - --strict"),
     ],
 )
 def test_a_common_mistake_gets_its_cause(experiment, capfd, monkeypatch, command, advice):

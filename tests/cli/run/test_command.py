@@ -242,7 +242,7 @@ def test_a_remote_worker_gets_the_repetitions_of_a_stage_that_repeats(stage, rep
     assert ("5" in plan.list_arguments(cell)) is repeats
 
 
-@pytest.mark.parametrize("args", ["run --versions 1.37 --quick --keep always", "try manifests/pods.yaml --keep"])
+@pytest.mark.parametrize("args", ["run --versions 1.37 --quick --keep always"])
 def test_a_kept_node_is_announced_even_if_reading_the_results_is_interrupted(
     experiment, node, capfd, monkeypatch, args
 ):

@@ -61,12 +61,6 @@ def test_a_failure_prints_its_cause_and_ends_with_the_folder_of_logs(experiment,
     assert err.endswith(f" {folder}\n")
 
 
-def test_lab_try_ends_with_the_folder_of_logs_too(experiment, node, capfd):
-    fail_to_install(node, "v1.37.1")
-    assert main(["try", "manifests/pods.yaml", "--versions", "v1.37.1"]) == EXIT_NODE
-    assert "bug report" in capfd.readouterr().err.splitlines()[-1]
-
-
 def test_an_unknown_verdict_comes_with_the_messages_of_kubernetes(experiment, node, capfd):
     event = {"type": "Warning", "involvedObject": {"name": "emp-burstable"}, "message": "executable file not found"}
     node.texts["events.json"] = json.dumps({"items": [event, event, {**event, "type": "Normal", "message": "Pulled"}]})

@@ -12,7 +12,7 @@ from lab.core.model import Cell
 from lab.kubernetes.contract import KUBELET_URL
 from lab.nodes.host import Command, Deadline, wait_until
 from tests.conftest import require_version
-from tests.kubernetes.conftest import PATIENCE_S, wait_for_condition
+from tests.kubernetes.conftest import PATIENCE_S, kubernetes, node_with, scripts, wait_for_condition  # noqa: F401
 
 pytestmark = pytest.mark.scenario
 

@@ -5,14 +5,14 @@ from __future__ import annotations
 import functools
 import shlex
 from importlib import import_module
-from pathlib import Path
 
 import pytest
 
 from lab.cli.main import COMMANDS, main
 from lab.core.model import EXIT_OK, EXIT_USAGE
+from tests.conftest import ROOT
 
-DOCUMENTED = Path(__file__).with_name("command_lines.txt").read_text()
+DOCUMENTED = (ROOT / "tests/released/command_lines.txt").read_text()
 GONE = """\
 lab verify
 lab diff 1.36 1.37 --changed
