@@ -260,6 +260,8 @@ def ask_default_quota(cluster, folders, outcomes):
     for folder in folders:
         if folder.has_default_quota and not folder.meets_quota:
             namespaces |= folder.list_namespaces(*KINDS)
+    if not namespaces:
+        return
     quotas = [build_object("v1", "ResourceQuota", "default", name, spec=NO_BEST_EFFORT) for name in namespaces]
     create(cluster, [add_labels(quota, OWNER) for quota in quotas])
     wait_for_quotas(cluster)
