@@ -143,11 +143,6 @@ def test_a_report_that_was_written_before_gets_its_option_too(experiment, capfd)
     assert fail(capfd, "summary report.html").endswith("lab summary --html report.html\n")
 
 
-@pytest.mark.parametrize("path", ["deploy/web.yaml", "charts/web", "d/web"])
-def test_a_missing_path_is_no_workload(experiment, capfd, path):
-    assert "--live" not in fail(capfd, f"why {path}")
-
-
 @pytest.mark.parametrize("name", ["1.37", "report.html"])
 def test_an_experiment_may_have_the_name_of_a_version_or_a_report(experiment, node, monkeypatch, name):
     monkeypatch.chdir(experiment.folder.rename(experiment.folder.with_name(name)).parent)

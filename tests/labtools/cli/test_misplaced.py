@@ -51,3 +51,8 @@ def test_a_file_may_have_the_name_of_a_workload_or_a_version(experiment, path):
 )
 def test_a_common_mistake_gets_its_cause(experiment, capfd, monkeypatch, command, advice):
     harness.test_a_common_mistake_gets_its_cause(experiment, capfd, monkeypatch, command, advice)
+
+
+@pytest.mark.parametrize("path", ["deploy/web.yaml", "charts/web", "d/web"])
+def test_a_missing_path_is_no_workload(experiment, capfd, path):
+    assert "--live" not in harness.fail(capfd, f"why {path}")

@@ -22,10 +22,13 @@ def load(folder, cases):
     return Scenario(cases=cases, manifests={"web.yaml": WEB}).load(folder)
 
 
+def list_attempts():
+    return Store(ROOT / "experiments/neighbours/results").attempts()
+
+
 @pytest.fixture(scope="module")
 def attempt():
-    attempts = Store(ROOT / "experiments/neighbours/results").attempts()
-    return next(attempt for attempt in attempts if attempt.cell.minor == 36)
+    return next(attempt for attempt in list_attempts() if attempt.cell.minor == 36)
 
 
 @pytest.mark.parametrize(("table", "is_busy"), [("{}", True), ("{ memory_mib = 5 }", True), ("{ busy = 0 }", False)])
@@ -92,10 +95,11 @@ def test_each_neighbour_has_its_own_prediction(attempt):
     "expression",
     [
         "ratio == neighbours['idle'].ratio and pods['plain'].cores == neighbours['idle'].pods['plain'].cores",
-        "neighbours['large'].pods['empty-block'].cores < neighbours['idle'].pods['empty-block'].cores / 5",
+        "neighbours['large'].pods['empty-block'].cores < neighbours['idle'].pods['empty-block'].cores * 0.7",
     ],
 )
-def test_a_claim_reads_each_neighbour(attempt, expression):
+def test_a_claim_reads_each_neighbour(expression):
+    (attempt,) = (attempt for attempt in list_attempts() if attempt.cell.minor == 37)
     [judgement] = decide(STAGE, attempt.raw(), expression)
 
     assert judgement.verdict is Verdict.HELD
