@@ -1,4 +1,4 @@
-"""Find the workloads of an input, and account for all that may lead to further pods.
+"""Derive the workloads from the objects of an input, and account for all that may lead to further pods.
 
 Every file and object is evaluated, has no sign of a pod, or has an entry in the account.
 """
@@ -19,7 +19,6 @@ from lab.manifest.read import (
     SUFFIXES,
     Item,
     Problem,
-    RenderedText,
     identify_file,
     read,
 )
@@ -34,7 +33,9 @@ from labtools.pods.fields import find_unknown_fields
 from labtools.pods.recorder import Recorder, describe_problem
 from labtools.pods.scope import Placement, Scopes
 from labtools.reader.listing import is_manifest, may_create_pods
-from labtools.reader.walk import InputReader, InputSelection, InputText
+from labtools.reader.parts import ObjectPart
+from labtools.reader.sources import Document, Source, get_item
+from labtools.reader.walk import InputReader, InputSelection
 from labtools.unjudged.account import InputAccount
 from labtools.unjudged.exclusions import format_exclusion
 from labtools.unjudged.gaps import Gap, Unjudged
@@ -78,15 +79,13 @@ class PodFinder:
                 self.scopes.add_unit(unit.root, unit.workload_files, is_chart=unit.is_chart)
         self.recorder = Recorder(subcommand, reader, self.rendering, self.scopes, self.account)
         if self.rendering and subcommand != "scan":
-            self.account.other_values = [
-                file for file in self.rendering.other_values if not self.exclusions.exclude(file)
-            ]
+            self.account.other_values = list(self.rendering.other_values)
         self._broken_templates: set[tuple[str, Gap]] = set()
         self._count = 0
         self._reached: set[str] = set()
         self._has_pod_without_namespace = False
 
-    def open(self) -> Iterator[InputText]:
+    def open(self) -> Iterator[Source]:
         """Yield the text files and the rendered output, and record the rest."""
         yield from self._open_rendered()
         for listed in self.listing.files.values():
@@ -103,9 +102,9 @@ class PodFinder:
         self.account.discard(lambda entry: entry.gap is Gap.COMPONENT and self._repositories.is_component(entry.file))
         self.recorder.update_releases(self._repositories.find_namespaces)
 
-    def _account_for_file(self, opened: InputText | Unjudged | None) -> Iterator[InputText]:
+    def _account_for_file(self, opened: Source | Unjudged | None) -> Iterator[Source]:
         """Yield the text of a file, or record why it has none."""
-        if isinstance(opened, InputText):
+        if isinstance(opened, Source):
             if os.path.basename(opened.file) == charts.CHART_FILE:
                 self.recorder.add_file(opened.file, Gap.TEMPLATE)
             yield opened
@@ -114,7 +113,7 @@ class PodFinder:
         elif opened:
             self.account.add(replace(opened, gap=Gap.UNREADABLE) if opened.gap is Gap.EMPTY else opened)
 
-    def _open_rendered(self) -> Iterator[InputText]:
+    def _open_rendered(self) -> Iterator[Source]:
         units = self.rendering.units if self.rendering else []
         for unit in units:
             if unit.failure and unit.is_chart:
@@ -171,7 +170,7 @@ class PodFinder:
         if self.is_chart_template(file) or may_contain_pod(text) or _may_change_pod(text):
             self.recorder.add_file(file, Gap.TEMPLATE)
 
-    def is_unrendered(self, problem: Problem, source: InputText) -> bool:
+    def is_unrendered(self, problem: Problem, source: Source) -> bool:
         """Return whether a syntax error only shows that a file is a template. Outside of charts, not in a named one."""
         if problem.is_template and self.is_chart_template(source.file):
             return True
@@ -179,7 +178,7 @@ class PodFinder:
             return False
         return explains_error(problem.source, problem.line)
 
-    def add_error(self, problem: Problem, source: InputText) -> None:
+    def add_error(self, problem: Problem, source: Source) -> None:
         """Record a syntax error. A template has one in most documents, so only its first is kept."""
         document = problem.source.text if problem.source else source.text
         is_relevant = fragments.RELEVANT.search(source.text) is not None
@@ -208,36 +207,41 @@ class PodFinder:
             if not is_expected or source.file.lower().endswith((".tf", ".toml")):
                 self.skip_text(source.text, source.file)
                 continue
-            entry = None
-            for entry in self._reader.parse(source):
-                if isinstance(entry, Item):
-                    yield from self.split(entry, source.text.minors if isinstance(source.text, RenderedText) else ())
-                elif entry.source and self.is_unrendered(entry, source):
-                    self.skip_template_text(entry.source.text, source.file)
-                else:
-                    self.add_error(entry, source)
-            if entry is None:
+            document = None
+            for document in source.read():
+                yield from self.derive(document, source)
+            if document is None:
                 self.skip_scalars(source.text, source.file)
 
-    def split(self, item: Item, minors: tuple[int, ...] = ()) -> Iterator[Workload]:
-        """Yield the complete workloads of an object, and account for the rest of it."""
+    def derive(self, document: Document, source: Source) -> Iterator[Workload]:
+        """Yield the complete workloads of a document, and account for the rest of it."""
+        if isinstance(document, Problem):
+            if document.source and self.is_unrendered(document, source):
+                self.skip_template_text(document.source.text, source.file)
+            else:
+                self.add_error(document, source)
+            return
+        item = get_item(document)
         try:
             matches = [match for match in search(item) if isinstance(match, Workload)]
         except UsageError as error:
             self.account.add_error(item.file, item.first_line, str(error))
             return
-        for workload in self.account_for(item, matches):
+        for workload in self.account_for(document, matches):
             if message := find_structure_error(workload.spec):
                 self.account.add_error(*workload.location, f"{workload.title}: {message}")
             else:
                 self._count += 1
-                yield replace(workload, number=self._count, minors=minors)
+                yield replace(workload, number=self._count, minors=source.minors)
 
-    def account_for(self, item: Item, matches: Sequence[Workload], *, is_evaluated: bool = False) -> list[Workload]:
-        """Return the complete workloads among an object's matches, and record whatever else it may lead to.
+    def account_for(
+        self, document: ObjectPart | Item, matches: Sequence[Workload], *, is_evaluated: bool = False
+    ) -> list[Workload]:
+        """Return the complete workloads among a document's matches, and record whatever else it may lead to.
 
-        ``is_evaluated`` means that the caller has evaluated partial or embedded pod specs of the object.
+        Only an object has any. ``is_evaluated`` means that the caller has evaluated partial or embedded pod specs.
         """
+        item = get_item(document)
         obj = item.value
         kind = _get_kind(item)
         is_rendered = self._find_origin(item.file) is not None
@@ -262,7 +266,7 @@ class PodFinder:
             self.recorder.add_object(item, Gap.ADMISSION)
             return []
         whole = []
-        if kind and kind not in fragments.HELM_RELEASE_KINDS:
+        if isinstance(document, ObjectPart) and kind not in fragments.HELM_RELEASE_KINDS:
             whole = [match for match in matches if not fragments.is_patch(match)]
         unknown = list(find_unknown_fields(obj, kind))
         # `lab why` and `lab try` reject such a workload instead.

@@ -1,24 +1,25 @@
-"""Choose the rendered texts in which pods are looked for, and track which files they replace."""
+"""Choose the rendered sources that are deployed with the default values, and track which files they replace."""
 
 from __future__ import annotations
 
 import os
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass, field
-from functools import cached_property
+from dataclasses import dataclass, field, replace
 from itertools import chain
 from pathlib import Path
 
-from lab.manifest.read import MANIFEST_SUFFIXES, RenderedText, identify_file
+from lab.manifest.read import MANIFEST_SUFFIXES, identify_file
 from labtools.helm import charts
 from labtools.helm import versions as helm
 from labtools.helm.chart_output import ChartOutput
 from labtools.pods import repetitions
-from labtools.reader.chart_files import is_plain_workload, is_replaced_by_chart, list_unpacked_charts
+from labtools.reader.build_parts import Builds
+from labtools.reader.chart_files import is_plain_workload, is_replaced_by_chart
+from labtools.reader.chart_parts import make_source
 from labtools.reader.listing import ListedFile
 from labtools.reader.rendering import ChartRendering, RenderingJob, render_all
-from labtools.reader.values import list_values_files
-from labtools.reader.walk import InputReader, InputText
+from labtools.reader.sources import Source
+from labtools.reader.walk import InputReader
 from labtools.unjudged.gaps import CHART, Gap, Unjudged
 
 Served = Mapping[tuple[str, int], ChartRendering]
@@ -37,7 +38,7 @@ class RenderedUnit:
     """The identities of the files that a kustomization reads."""
     workload_files: frozenset[str] = frozenset()
     """Those of them that define pods. Kustomizations that share one are alternatives."""
-    outputs: dict[str, list[InputText]] = field(default_factory=dict)
+    outputs: dict[str, list[Source]] = field(default_factory=dict)
     """The rendered objects, by the file that they are attributed to."""
     namespaces: set[str] = field(default_factory=set)
     """The namespaces in the output of a kustomization."""
@@ -67,6 +68,8 @@ class RenderedInput:
         for unit in self.units:
             self._by_output |= dict.fromkeys(unit.outputs, unit)
         self.charts = {unit.root: unit.chart for unit in self.units if unit.chart}
+        self.other_values = {path: folder for folder, paths in reader.charts.other_values.items() for path in paths}
+        """The chart of each values file that was not rendered."""
         self._by_chart_path = {os.path.abspath(unit.root): unit for unit in self.units if unit.chart}
         self._output_files = set(map(identify_file, self._by_output))
         self._replaced = self._identify_replaced_files()
@@ -109,15 +112,6 @@ class RenderedInput:
                 return unit
         return None
 
-    @cached_property
-    def other_values(self) -> dict[str, str]:
-        """The chart of each values file that was not rendered."""
-        folders: dict[str, str] = {}
-        for root, output in self.charts.items():
-            for folder, chart in list_unpacked_charts(root, output.chart).items():
-                folders |= dict.fromkeys(list_values_files(folder, chart), folder)
-        return folders
-
     def list_builds(self, file: str) -> list[RenderedUnit]:
         """Return the kustomizations that were built from a file."""
         key = identify_file(file)
@@ -152,15 +146,10 @@ class RenderedInput:
 def _list_kustomizations(reader: InputReader) -> Iterator[RenderedUnit]:
     """Yield each kustomization. An object that nested ones repeat stays only in the output of the outermost."""
     known = reader.kustomizations
-    counted = [
-        build
-        for build in reader.builds
-        if build.documents and (build.folder in known.roots or known.is_overlay(build.folder))
-    ]
-    objects = {}
-    for build in counted:
-        texts = (text for text, origin in build.documents if not reader.is_excluded(origin, build))
-        objects[build.folder] = repetitions.list_objects(texts)
+    builds = Builds(reader)
+    counted = [build for build in builds.built if build.folder in known.roots or known.is_overlay(build.folder)]
+    sources = {build.folder: builds.make_source(build).attribute_to(build.file) for build in counted}
+    objects = {folder: repetitions.list_objects(source.excerpts) for folder, source in sources.items()}
     for build in reader.builds:
         unit = RenderedUnit(build.folder, is_chart=False, failure=build.failure)
         unit.sources = set(map(identify_file, build.references.files))
@@ -170,8 +159,8 @@ def _list_kustomizations(reader: InputReader) -> Iterator[RenderedUnit]:
             for outer in counted:
                 if outer.includes(build):
                     built = repetitions.drop_repeated(built, objects[outer.folder])
-            text = RenderedText("---\n".join(obj.text for obj in built))
-            unit.outputs = {build.file: [InputText(text, build.file)] if built else []}
+            source = replace(sources[build.folder], excerpts=[obj.excerpt for obj in built])
+            unit.outputs = {build.file: [source] if built else []}
         yield unit
 
 
@@ -195,12 +184,14 @@ def _merge_chart(folder: str, by_minors: Mapping[helm.Minors, ChartRendering], r
     unit = RenderedUnit(folder, is_chart=True)
     if merged := list(helm.merge_versions(outputs, is_partial=bool(errors))):
         chart = reader.known_charts.open(folder)
-        unit.chart = ChartOutput(chart, by_minors[max(outputs)].call, merged, reader.listing.exclusions)
-        for source, text in merged:
-            file = _attribute(source, unit.chart)
-            texts = unit.outputs.setdefault(file, [])
-            if source not in unit.chart.excluded:
-                texts.append(InputText(text, file, source=f"{folder}: {source}"))
+        newest = by_minors[max(outputs)]
+        unit.chart = ChartOutput(chart, newest.call, merged, reader.listing.exclusions)
+        for template, text in merged:
+            file = _attribute(template, unit.chart)
+            source = make_source(newest.job, template, [text], reader.selection).attribute_to(file)
+            sources = unit.outputs.setdefault(file, [])
+            if source.excerpts:
+                sources.append(replace(source, minors=text.minors))
     if errors:
         gap = by_minors[min(errors)].gap or Gap.CHART_FAILED
         unit.failure = Unjudged(gap, folder, CHART, helm.describe_failure(errors, len(by_minors)))
@@ -209,9 +200,9 @@ def _merge_chart(folder: str, by_minors: Mapping[helm.Minors, ChartRendering], r
     return unit
 
 
-def _attribute(source: str, output: ChartOutput) -> str:
+def _attribute(name: str, output: ChartOutput) -> str:
     """Return the file of a template, or Chart.yaml if that is no YAML file, as in an archive."""
-    template = output.templates.get(source)
-    if template and template.is_in_chart and source.endswith(MANIFEST_SUFFIXES):
+    template = output.templates.get(name)
+    if template and template.is_in_chart and name.endswith(MANIFEST_SUFFIXES):
         return template.location.name
     return output.chart.location.join(charts.CHART_FILE).name

@@ -12,6 +12,7 @@ from lab.manifest.podspecs import list_workloads
 from lab.manifest.read import Item, read
 from lab.manifest.workloads import ACCOUNT, CLUSTER_KINDS, NAMESPACED_KINDS, PROGRAM_KINDS
 from labtools.kustomize.program import METADATA
+from labtools.reader.sources import Excerpt
 
 _KIND = re.compile(r"^kind: (.*)", re.MULTILINE)
 _NAME = re.compile(r'^  name: "?([^"\n]*)', re.MULTILINE)
@@ -23,7 +24,7 @@ _CONTEXT_KINDS = ("Namespace", ACCOUNT, *NAMESPACED_KINDS, *CLUSTER_KINDS, *PROG
 class BuiltObject:
     """A document of the output."""
 
-    text: str
+    excerpt: Excerpt
     kind: str
     name: str
     namespace: str
@@ -32,28 +33,28 @@ class BuiltObject:
     def content(self) -> list[object]:
         """Its pod specs, or else everything but its metadata."""
         content: list[object] = []
-        for item in read(self.text, ""):
+        for item in read(self.excerpt.text, ""):
             if not isinstance(item, Item):
-                return [self.text]
+                return [self.excerpt.text]
             content += [workload.spec for workload in list_workloads(item)]
             content = content or [{**item.value, "metadata": None}]
         return content
 
     def is_repeated_by(self, outer: BuiltObject) -> bool:
         """Return whether another object only adds a namespace, labels or a part of the name."""
-        if self.text == outer.text:
+        if self.excerpt.text == outer.excerpt.text:
             return True
         is_same = self.kind == outer.kind and self.name in outer.name and self.namespace in ("", outer.namespace)
         return is_same and self.content == outer.content
 
 
-def list_objects(documents: Iterable[str]) -> list[BuiltObject]:
+def list_objects(excerpts: Iterable[Excerpt]) -> list[BuiltObject]:
     """Return the objects of a build. Kustomize always prints the same layout."""
     objects = []
-    for document in documents:
-        metadata = _find(METADATA, document, 0)
-        kind = _find(_KIND, document)
-        objects.append(BuiltObject(document, kind, _find(_NAME, metadata), _find(_NAMESPACE, metadata)))
+    for excerpt in excerpts:
+        metadata = _find(METADATA, excerpt.text, 0)
+        kind = _find(_KIND, excerpt.text)
+        objects.append(BuiltObject(excerpt, kind, _find(_NAME, metadata), _find(_NAMESPACE, metadata)))
     return objects
 
 

@@ -12,12 +12,12 @@ For this folder::
 ``InputReader(InputSelection(listing=Listing(["deploy"]), renders=True))`` has
 
 * ``builds``: the output of ``prod``, which stands for ``base/web.yaml``;
-* ``charts``: ``shop``, which :mod:`.rendering` renders for a version, or for the kinds of a server;
-* from ``open``: the text of ``edge.yaml``, and for ``old.tgz`` an ``Unjudged`` that says why it has none.
+* ``charts``: ``shop`` with its two variants, which :mod:`.rendering` renders for a version or for a server;
+* from ``open``: ``edge.yaml``, and for ``old.tgz`` an ``Unjudged`` that says why it has no text.
 
-With ``is_exhaustive``, it also builds ``base`` and renders ``values-prod.yaml``, and each object has a key such as
-``deploy/prod/kustomization.yaml: apps/Deployment shop/web 1``. :func:`.file_parts.read_parts` returns all objects.
-:mod:`labtools.pods` finds the workloads in the same texts, one at a time, because an export can have a gigabyte.
+A file, a build and the output of a template each become a :class:`.sources.Source`, which yields its objects as parts.
+:func:`.file_parts.read_parts` collects them all for the API servers, also those of ``base`` and ``values-prod.yaml``.
+:mod:`labtools.pods` derives workloads from the parts that are deployed with the default values, one at a time.
 
 `lab check` and `lab try` name a release after its chart, and give helm the API versions of the server. `lab scan` and
 `lab why` leave helm its ``release-name`` and its own list, and list only the skipped input that could create a pod.

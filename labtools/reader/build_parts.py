@@ -7,13 +7,13 @@ import os
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 
-from lab.manifest.read import Item, identify_file, read_objects
+from lab.manifest.read import Item, RenderedText, identify_file, read_objects
 from lab.manifest.workloads import Object, get_name, get_namespace
 from labtools.kustomize.kustomizations import NAMES
 from labtools.kustomize.program import KustomizeBuild
-from labtools.reader.objects import list_parts, read_rendered
 from labtools.reader.parts import DeployedUnit, ObjectPart, Part, Role
-from labtools.reader.walk import InputReader, add_keys
+from labtools.reader.sources import Excerpt, Source, parse_once
+from labtools.reader.walk import InputReader
 from labtools.unjudged.gaps import KUSTOMIZATION, Gap, Unjudged
 
 _LISTING_KEYS = {"apiVersion", "kind", "metadata", "namespace", "resources", "bases"}
@@ -41,7 +41,7 @@ class Builds:
         """Yield the objects of each build, also of one that another includes, or else why it has none."""
         for build in self._all:
             if build.documents:
-                yield from self._list_objects(build)
+                yield from map(self._add_written, self.make_source(build).list_parts())
             elif build.failure:
                 yield from self._describe_failure(build, build.failure)
             elif self._reader.kustomizations.is_component(build.folder):
@@ -63,7 +63,9 @@ class Builds:
         has_changes = any(item.value.keys() - _LISTING_KEYS for file in files for item in self._read_objects(file))
         return build.folder in known.incomplete or (has_changes and build.folder in known.roots)
 
-    def _list_objects(self, build: KustomizeBuild) -> Iterator[Part]:
+    def make_source(self, build: KustomizeBuild) -> Source:
+        """Return the output of a build, without the objects of excluded files."""
+        selection = self._reader.selection
         references = build.references
         unit = DeployedUnit(
             name=build.folder,
@@ -73,21 +75,30 @@ class Builds:
             settings=tuple(build.name_file(file) for file in sorted(references.files - references.resources)),
         )
         role = Role.BASE if any(other.includes(build) for other in self.built) else Role.DEPLOYED
-        documents = []
+        excerpts = []
         for text, origin in build.documents:
             path = origin or self._search_origin(text, build)
             if not self._reader.is_excluded(path, build):
-                documents += read_rendered(text, build.name_file(path) if path else build.file)
-        for part in list_parts(add_keys(documents, build.file), unit, role, self._reader.selection.namespace):
-            if isinstance(part, ObjectPart):
-                part = replace(part, written=_find_written(part, self._read_objects(part.item.file)))
-            yield part
+                excerpts.append(Excerpt(text, build.name_file(path) if path else build.file))
+        return Source(
+            file=build.file,
+            excerpts=excerpts,
+            unit=unit,
+            role=role,
+            selected_namespace=selection.namespace,
+            key=selection.make_key(build.file),
+        )
+
+    def _add_written(self, part: Part) -> Part:
+        if isinstance(part, Unjudged):
+            return part
+        return replace(part, written=_find_written(part, self._read_objects(part.item.file)))
 
     def _search_origin(self, text: str, build: KustomizeBuild) -> str:
         """Return the only resource with an object of this kind and name. A patch can replace all annotations."""
-        if build.references.remotes:
+        if build.references.remotes or not self._reader.traces_origins:
             return ""
-        built = [item.value for item in read_rendered(text, build.file) if isinstance(item, Item)]
+        built = [item.value for item in parse_once(RenderedText(text), build.file) if isinstance(item, Item)]
         written = [item for path in build.references.resources for item in self._read_objects(path)]
         matches = {item.file for obj in built for item in _list_namesakes(obj, written)}
         return matches.pop() if len(matches) == 1 else ""

@@ -13,10 +13,10 @@ from labtools.helm.chart_output import is_excluded
 from labtools.helm.charts import CHART_FILE
 from labtools.helm.versions import split_by_template
 from labtools.reader.charts import ChartInput
-from labtools.reader.objects import list_parts, read_rendered
 from labtools.reader.parts import DeployedUnit, Fit, ObjectPart, Part, Role, digest_object
-from labtools.reader.rendering import ChartRendering
-from labtools.reader.walk import InputSelection, add_keys
+from labtools.reader.rendering import ChartRendering, RenderingJob
+from labtools.reader.sources import Excerpt, Source
+from labtools.reader.walk import InputSelection
 from labtools.unjudged.gaps import Unjudged
 
 _CRD = re.compile(r"(?:charts/[^/]+/)*crds/")
@@ -68,7 +68,13 @@ def _add_repetitions(lists: Sequence[list[Part]]) -> None:
 
 
 def _list_parts(rendering: ChartRendering, selection: InputSelection) -> Iterator[Part]:
-    chart, variant, *_ = rendering.job
+    for template, texts in sorted(group_pairs(split_by_template(rendering.output)).items()):
+        yield from make_source(rendering.job, template, texts, selection).list_parts()
+
+
+def make_source(job: RenderingJob, template: str, texts: Sequence[str], selection: InputSelection) -> Source:
+    """Return what a template has rendered. It is empty if the template is excluded, or is read as it is written."""
+    chart, variant, *_ = job
     unit = DeployedUnit(
         name=f"{chart.folder} with {variant.name}" if variant.files else chart.folder,
         folder=chart.folder,
@@ -79,13 +85,17 @@ def _list_parts(rendering: ChartRendering, selection: InputSelection) -> Iterato
         values="" if variant.files == tuple(selection.values) else variant.name,
         fit=variant.fit,
     )
-    for template, texts in sorted(group_pairs(split_by_template(rendering.output)).items()):
-        location = _locate(chart, template)
-        is_read_as_written = _CRD.match(template) and not location.member and selection.listing.has(location.file)
-        if not (is_read_as_written or is_excluded(location, selection.listing.exclusions)):
-            documents = [document for text in texts for document in read_rendered(text, location.name)]
-            keyed = add_keys(documents, f"{unit.name}: {template}")
-            yield from list_parts(keyed, unit, variant.role, selection.namespace)
+    location = _locate(chart, template)
+    is_read_as_written = _CRD.match(template) and not location.member and selection.listing.has(location.file)
+    is_left_out = is_read_as_written or is_excluded(location, selection.listing.exclusions)
+    return Source(
+        file=location.name,
+        excerpts=[] if is_left_out else [Excerpt(text, location.name) for text in texts],
+        unit=unit,
+        role=variant.role,
+        selected_namespace=selection.namespace,
+        key=selection.make_key(f"{unit.name}: {template}"),
+    )
 
 
 def _locate(chart: ChartInput, template: str) -> Location:

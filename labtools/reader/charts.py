@@ -67,6 +67,8 @@ class FoundCharts:
     """The identities of the files for which the rendering of a chart stands."""
     data: set[object] = field(default_factory=set)
     """The plain manifests that a template may read, and that are also read as they are written."""
+    other_values: dict[str, list[str]] = field(default_factory=dict)
+    """The values files of each chart, also those with which it is not rendered."""
 
     def add_gap(self, path: str, gap: Gap) -> None:
         """Name a values file that is not rendered. One beside several charts is named once."""
@@ -80,8 +82,8 @@ class FoundCharts:
 class ChartFinder:
     """Finds the charts of which a listing has a part.
 
-    If it ``is_exhaustive``, a chart is rendered with its defaults and with each file that :mod:`.values` finds for it.
-    A subchart is also rendered alone, as the base of a kustomization is built alone.
+    A chart has a variant for its defaults and for each file that :mod:`.values` finds for it. A subchart can also be
+    rendered alone, as the base of a kustomization is built alone.
 
     The ``values`` of ``-f`` replace all those renderings, and the other values files are named as unused. But if they
     have keys of the chart ``agent`` and none of ``shop``, then ``shop`` is still rendered with its values files.
@@ -91,7 +93,7 @@ class ChartFinder:
     known: Charts
     values: Sequence[ValuesFile]
     downloader: ChartDownloader | None
-    is_exhaustive: bool
+    includes_parents: bool
 
     def find(self) -> FoundCharts:
         """Return the charts with their values, and the files that belong to them."""
@@ -102,7 +104,7 @@ class ChartFinder:
         outermost = [str(folder) for folder in whole if str(folder) not in nested]
         charts = self._open(self._list_folders(outermost, found))
         _require_values(self.values, has_chart=bool(charts))
-        subcharts = self._open(nested) if self.is_exhaustive else {}
+        subcharts = self._open(nested)
         included = {os.path.realpath(folder) for folder in subcharts}
         for chart in charts.values():
             included.update(os.path.realpath(part.location.file) for part, path in chart.walk() if path)
@@ -112,12 +114,14 @@ class ChartFinder:
             role = Role.BASE if os.path.realpath(folder) in included else Role.DEPLOYED
             variants = [Variant(files=() if is_subchart else tuple(self.values), role=role)]
             deployed_with = self.known.find(folder) if is_subchart else folder
+            paths = self._list_other_values(folder, chart)
+            found.other_values[folder] = paths
             if deployed_with in overridden:
-                self._add_unused_values(folder, chart, found)
+                self._add_unused_values(paths, found)
                 if is_subchart:
                     continue
-            elif self.is_exhaustive:
-                variants += self._list_variants(folder, chart, found)
+            else:
+                variants += self._list_variants(folder, chart, paths, found)
             found.files.update(identify_file(file.path) for variant in variants for file in variant.files)
             failure = download_dependencies(chart, self.downloader)
             entry = ChartInput(folder=folder, chart=chart, variants=variants, failure=failure, is_subchart=is_subchart)
@@ -148,7 +152,7 @@ class ChartFinder:
     def _list_folders(self, outermost: Sequence[str], found: FoundCharts) -> list[str]:
         """Return the ``outermost`` charts and those of which the input has only a part. Add their files to ``found``.
 
-        If the input is only a subchart, an exhaustive reading also renders its parent, whose values it gets.
+        If the input is only a subchart, ``includes_parents`` adds its parent, whose values it gets.
         """
         folders = {os.path.realpath(folder): folder for folder in outermost}
         prefixes = tuple(os.path.abspath(folder) + os.sep for folder in outermost)
@@ -162,7 +166,7 @@ class ChartFinder:
                 found.data.add(key)
             elif not (self.known.is_part(listed.path, folder) or self._is_named_values(listed)):
                 continue
-            if self.is_exhaustive or not os.path.abspath(listed.path).startswith(prefixes):
+            if self.includes_parents or not os.path.abspath(listed.path).startswith(prefixes):
                 folders.setdefault(os.path.realpath(folder), os.path.normpath(folder))
         return list(folders.values())
 
@@ -172,7 +176,7 @@ class ChartFinder:
         return not (listed.named or name.startswith("crds/")) and self.known.open(folder).may_read(name)
 
     def _is_named_values(self, listed: ListedFile) -> bool:
-        if not (self.is_exhaustive and listed.named and has_values_name(listed.path)):
+        if not (listed.named and has_values_name(listed.path)):
             return False
         return not has_top_level_object(read_if_possible(listed.path))
 
@@ -186,8 +190,8 @@ class ChartFinder:
                 matching.append(folder)
         return matching or list(charts)
 
-    def _add_unused_values(self, folder: str, chart: Chart, found: FoundCharts) -> None:
-        for path in self._list_other_values(folder, chart):
+    def _add_unused_values(self, paths: Sequence[str], found: FoundCharts) -> None:
+        for path in paths:
             if self.listing.has(path):
                 found.add_gap(path, Gap.VALUES_UNUSED)
 
@@ -197,10 +201,10 @@ class ChartFinder:
         paths = [path for path in list_values_files(folder, chart) if identify_file(path) not in passed]
         return [path for path in paths if not self.listing.exclusions.exclude(path)]
 
-    def _list_variants(self, folder: str, chart: Chart, found: FoundCharts) -> list[Variant]:
+    def _list_variants(self, folder: str, chart: Chart, paths: Sequence[str], found: FoundCharts) -> list[Variant]:
         """Return a variant for each values file with which a chart can be rendered."""
         variants = []
-        for path in self._list_other_values(folder, chart):
+        for path in paths:
             name = name_in_chart(path, folder)
             if gap := find_values_gap(path, name, chart, self.listing):
                 found.add_gap(path, gap)

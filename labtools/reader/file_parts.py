@@ -17,10 +17,11 @@ from labtools.reader.build_parts import Builds
 from labtools.reader.chart_files import is_plain_workload
 from labtools.reader.charts import ChartInput
 from labtools.reader.listing import ListedFile, is_manifest
-from labtools.reader.objects import has_object, is_meant_as_manifest, list_parts, mentions_object
-from labtools.reader.parts import DeployedUnit, ObjectPart, Part, Role
+from labtools.reader.objects import has_object, is_meant_as_manifest, mentions_object
+from labtools.reader.parts import ObjectPart, Part, Role
+from labtools.reader.sources import Source
 from labtools.reader.values import VAULT, may_be_values, resembles_values
-from labtools.reader.walk import InputReader, InputSelection, InputText
+from labtools.reader.walk import InputReader, InputSelection
 from labtools.unjudged.gaps import CHART, VALUES_FILE, Gap, Unjudged
 
 _TEMPLATE_SUFFIXES = (".gotmpl", ".j2", ".jinja", ".jinja2", ".template", ".tftpl", ".tmpl", ".tpl")
@@ -107,7 +108,7 @@ class _Files:
     def _read(self, listed: ListedFile) -> list[Part]:
         opened = self._reader.open(listed)
         is_expected = listed.named or is_manifest(listed.path) or identify_file(listed.path) in self._builds.resources
-        if isinstance(opened, InputText):
+        if isinstance(opened, Source):
             parts = self._read_text(opened, listed) if is_expected else _describe_other_file(opened.text, opened.file)
             if all(part.gap is Gap.NO_OBJECT for part in parts) and is_helmfile(listed.path, opened.text):
                 return [Unjudged(Gap.RELEASE, opened.file, HELMFILE)]
@@ -116,19 +117,18 @@ class _Files:
             raise UsageError(f"{opened.file}: {opened.error}")
         return [opened] if opened and (is_expected or opened.gap is Gap.OTHER_FORMAT) else []
 
-    def _read_text(self, opened: InputText, listed: ListedFile) -> list[Part]:
-        text, file, *_ = opened
+    def _read_text(self, opened: Source, listed: ListedFile) -> list[Part]:
+        text, file = opened.text, opened.file
         if text.startswith(VAULT):
             return [Unjudged(Gap.ENCRYPTED, file)]
         if file.lower().endswith((".jsonnet", ".libsonnet", ".tf")):
             return [Unjudged(Gap.OTHER_FORMAT, file)]
         if file.lower().endswith(".json") and not (listed.named or "apiVersion" in text or "kind" in text):
             return [Unjudged(Gap.VALUES_UNUSED, file, VALUES_FILE)] if may_be_values(listed.path, self._charts) else []
-        unit = DeployedUnit(name=file, folder=os.path.dirname(file) or ".")
         selected = self._reader.selection.namespace
         namespaces = [inclusion.namespace for inclusion in self._reader.kustomizations.find_inclusions(listed.path)]
         forced = selected if selected in namespaces else namespaces[0]
-        parts = list(list_parts(self._reader.parse(opened), unit, self._choose_role(listed), selected, forced))
+        parts = list(replace(opened, role=self._choose_role(listed), forced_namespace=forced).list_parts())
         errors = [part for part in parts if isinstance(part, Unjudged)]
         if errors and not self._must_parse(text, listed):
             objects = [part for part in parts if isinstance(part, ObjectPart)]

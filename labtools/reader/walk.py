@@ -4,21 +4,21 @@ from __future__ import annotations
 
 import os
 import re
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cache, cached_property
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING
 
 from lab.core.model import UsageError
 from lab.core.texts import UnreadableText, format_file_name
-from lab.manifest.read import SUFFIXES, Item, Problem, find_files, is_special_file, read
-from lab.manifest.workloads import ObjectKeys
+from lab.manifest.read import SUFFIXES, find_files, is_special_file
 from labtools.fragments import has_sign_of_pods
 from labtools.helm.known_charts import Charts
 from labtools.kustomize.kustomizations import NAMES, Kustomizations
 from labtools.links import read_if_possible
 from labtools.reader.chart_files import is_replaced_by_chart
 from labtools.reader.listing import ANY_SUFFIX, ARCHIVES, ListedFile, Listing, is_text_file
+from labtools.reader.sources import Source
 from labtools.unjudged.gaps import Gap, Unjudged
 
 if TYPE_CHECKING:
@@ -34,8 +34,8 @@ STDIN = "<stdin>"
 class InputSelection:
     """What to read.
 
-    If it ``is_exhaustive``, every base, subchart and values file is rendered too. Each object then has a key and the
-    file that it comes from, and a release is named after its chart.
+    A reading for API servers ``is_exhaustive``: it includes every base and the parent of a subchart, each object has a
+    key and the file that it comes from, and a release is named after its chart.
     """
 
     listing: Listing = field(default_factory=Listing)
@@ -45,14 +45,9 @@ class InputSelection:
     values: Sequence[ValuesFile] = ()
     downloader: ChartDownloader | None = None
 
-
-class InputText(NamedTuple):
-    """The text of a file, or what was rendered from it. The keys of its objects start with ``source`` or ``file``."""
-
-    text: str
-    file: str
-    named: bool = True
-    source: str = ""
+    def make_key(self, name: str) -> str:
+        """Return the key of a source. Only objects for API servers need one, and are kept in memory."""
+        return name if self.is_exhaustive else ""
 
 
 class InputReader:
@@ -70,7 +65,6 @@ class InputReader:
         self.kustomizations = Kustomizations(listed.path for listed in self.listing.files.values())
         self._find_kubectl = find_kubectl
         self._defines_pods = cache(lambda file: has_sign_of_pods(read_if_possible(file)))
-        self._parsed: dict[InputText, list[Item | Problem]] = {}
 
     @cached_property
     def charts(self) -> FoundCharts:
@@ -82,7 +76,7 @@ class InputReader:
             known=self.known_charts,
             values=self.selection.values,
             downloader=self.selection.downloader,
-            is_exhaustive=self.selection.is_exhaustive,
+            includes_parents=self.selection.is_exhaustive,
         )
         return finder.find()
 
@@ -103,11 +97,16 @@ class InputReader:
             kubectl=self._find_kubectl(),
             may_read=self.listing.contains,
             downloader=self.selection.downloader,
-            traces_origins=self.selection.is_exhaustive,
+            traces_origins=self.traces_origins,
         )
         built = {build.folder: build for build in program.build_all(wanted)}
         known.replace_roots({folder for folder, build in built.items() if build.documents}, {})
         return [built.get(build.folder, build) for build in planned]
+
+    @property
+    def traces_origins(self) -> bool:
+        """Whether it matters from which file a built object comes."""
+        return self.selection.is_exhaustive or bool(self.listing.exclusions.patterns)
 
     def _is_selected(self, build: KustomizeBuild) -> bool:
         return not (self._is_chart_template(build.file) or self.listing.exclusions.exclude(build.file))
@@ -139,7 +138,7 @@ class InputReader:
             exclude(build.name_file(path)) for path in bases if file.startswith(os.path.dirname(path) + os.sep)
         )
 
-    def open(self, listed: ListedFile) -> InputText | Unjudged | None:
+    def open(self, listed: ListedFile) -> Source | Unjudged | None:
         """Return the text of a file, or why it has none. A binary file with the name of no manifest gives None."""
         path, is_named = listed
         file = STDIN if path == "-" else format_file_name(os.path.normpath(path))
@@ -156,15 +155,8 @@ class InputReader:
             return Unjudged(Gap.UNREADABLE if is_expected else Gap.NO_OBJECT, file, error=error.cause)
         if path == "-" and (not text or text.isspace()):
             return Unjudged(Gap.EMPTY, file, error="it is empty; did the previous command fail?")
-        return InputText(text, file, is_named)
-
-    def parse(self, text: InputText) -> Iterable[Item | Problem]:
-        """Return the documents of a text. An exhaustive reading gives them keys, and keeps them."""
-        if not self.selection.is_exhaustive:
-            return read(text.text, text.file)
-        if text not in self._parsed:
-            self._parsed[text] = list(add_keys(read(text.text, text.file), text.source or text.file))
-        return self._parsed[text]
+        source = Source.from_file(text, file, named=is_named)
+        return replace(source, selected_namespace=self.selection.namespace, key=self.selection.make_key(file))
 
     def list_unentered(self, is_relevant: Callable[[str], bool]) -> Iterator[Unjudged]:
         """Yield each hidden or linked directory with a relevant file that the input does not have by another path."""
@@ -173,15 +165,6 @@ class InputReader:
             unread = (file for file in files if not self.listing.has(file) and is_relevant(file))
             if not all(map(self.listing.exclusions.exclude, unread)):
                 yield Unjudged(Gap.NOT_ENTERED, format_file_name(os.path.normpath(folder)), "folder")
-
-
-def add_keys(documents: Iterable[Item | Problem], source: str) -> Iterator[Item | Problem]:
-    """Yield the documents of a source, each object with a key of its own."""
-    keys = ObjectKeys()
-    for document in documents:
-        if isinstance(document, Item):
-            document = replace(document, key=keys.make(source, document.value))
-        yield document
 
 
 def require_paths(paths: Sequence[str]) -> None:

@@ -28,7 +28,9 @@ from labtools.helm.charts import CHART_FILE
 from labtools.pods.finder import PodFinder
 from labtools.pods.origins import HELM
 from labtools.pods.recorder import describe_problem
-from labtools.reader.walk import InputReader, InputSelection, InputText
+from labtools.reader.parts import ObjectPart
+from labtools.reader.sources import Document, Source, get_item
+from labtools.reader.walk import InputReader, InputSelection
 from labtools.scan.answer import Report
 from labtools.scan.cure import POLICY
 from labtools.scan.diagnosis import ScanDiagnosis, format_title
@@ -62,7 +64,7 @@ class Scan:
         self._pods = PodDiagnoses(self._finder, self.report)
         self._named: dict[str, NamedChart] = {}
         for source in self._finder.open():
-            self.add_text(source.text, source.file, source.named)
+            self.add_source(source)
         self._plain: list[ScanDiagnosis] = []
         """What a scan without rendering finds in the files. No rendering replaces a pipe."""
         if self._finder.rendering and any(unit.outputs for unit in self._finder.rendering.units):
@@ -70,39 +72,42 @@ class Scan:
             plain = Scan(InputReader(files, known_charts=reader.known_charts), templates=templates, version=version)
             self._plain = plain.finish(is_final=False).diagnoses
 
-    def add_text(self, text: str, file: str, named: bool = True) -> None:
-        """Scan a file's content. Its errors are harmless, unless it is ``named`` or may contain a pod."""
+    def add_source(self, source: Source) -> None:
+        """Scan a source. Its errors are harmless, unless it is named or may contain a pod."""
+        text, file, named = source.text, source.file, source.named
         name = file.lower()
         is_terraform = name.endswith(TERRAFORM)
         is_part = name.endswith(PARTIAL_SUFFIXES) and not may_configure_runners(text, file)
         if is_terraform:
-            texts = self._split_terraform(text, file)
-        elif not named and not self._is_worth_reading(file, is_part=is_part):
-            if self._skip_text(text, file):
-                self.report.files += 1
+            heredocs = self._split_terraform(text, file)
+            self.report.files += named or bool(heredocs)
+            for heredoc in heredocs:
+                documents = map(source.classify, read(heredoc, file))
+                self._add_documents(self._unless_runners(heredoc, file, documents), source)
             return
-        else:
-            texts = [SourceText(text)]
-            if is_toml(file) and not may_configure_runners(text, file):
-                self._skip_text(text, file)
-        if named or texts:
-            self.report.files += 1
-
-        source = InputText(text, file, named)
+        if not named and not self._is_worth_reading(file, is_part=is_part):
+            self.report.files += self._skip_text(text, file)
+            return
+        if is_toml(file) and not may_configure_runners(text, file):
+            self._skip_text(text, file)
+        self.report.files += 1
         if is_part:
             cause = "part of a template: use --templates to scan it unrendered"
             self._add_problem(Problem(file, 1, cause, SourceText(text)), source, is_part=True)
             return
-        has_entries = False
-        for part in texts:
-            for entry in self._parse(part, file):
-                has_entries = True
-                if isinstance(entry, Item):
-                    self._add_object(entry)
-                else:
-                    self._add_problem(entry, source, is_part=False)
-        if not (has_entries or is_terraform or may_configure_runners(text, file)):
+        has_documents = self._add_documents(self._unless_runners(SourceText(text), file, source.read()), source)
+        if not (has_documents or may_configure_runners(text, file)):
             self._finder.skip_scalars(text, file)
+
+    def _add_documents(self, documents: Iterable[Document], source: Source) -> bool:
+        """Scan the documents of a source, and return whether there are any."""
+        document = None
+        for document in documents:
+            if isinstance(document, Problem):
+                self._add_problem(document, source, is_part=False)
+            else:
+                self._add_object(document)
+        return document is not None
 
     def _skip_text(self, text: str, file: str) -> bool:
         """Account for text that is not parsed. If it is a template, check its lines and return True."""
@@ -129,11 +134,11 @@ class Scan:
             return False
         return not is_part or self._reads_template(file)
 
-    def _add_problem(self, problem: Problem, source: InputText, *, is_part: bool) -> None:
+    def _add_problem(self, problem: Problem, source: Source, *, is_part: bool) -> None:
         """Scan text that cannot be parsed as a template if that is allowed, or else report it."""
         is_allowed = (problem.is_template or is_part) and self._reads_template(source.file)
         is_strict = source.named and not self._templates
-        is_template = is_allowed or self._finder.is_unrendered(problem, source._replace(named=is_strict))
+        is_template = is_allowed or self._finder.is_unrendered(problem, replace(source, named=is_strict))
         if problem.source is None or not is_template:
             self._finder.add_error(problem, source)
             return
@@ -158,7 +163,7 @@ class Scan:
         file = f"{HELM}{chart}"
         self._named[file] = named
         self._finder.scopes.origins.add_named(file)
-        self.add_text(named.manifests, file)
+        self.add_source(Source.from_file(named.manifests, file))
         for entry in named.list_unevaluated():
             self.report.account.add(entry)
 
@@ -233,16 +238,20 @@ class Scan:
             return os.path.realpath(entry.file) not in rendered
         return True
 
-    def _parse(
-        self, text: SourceText, file: str, namespace: str | None = None, parent: Item | None = None, path: KeyPath = ()
-    ) -> Iterable[Item | Problem]:
-        """Return the objects of a text. If it is a runner configuration, record its runners instead."""
-        objects = read(text, file, parent, path)
+    def _unless_runners(
+        self,
+        text: SourceText,
+        file: str,
+        objects: Iterable[Document],
+        namespace: str | None = None,
+        parent: Item | None = None,
+    ) -> Iterable[Document]:
+        """Return the ``objects`` of a text. If it is a runner configuration, record its runners instead."""
         if not may_configure_runners(text.text, file):
             # Other TOML has nothing to do with Kubernetes.
             return () if is_toml(file) else objects
         parsed = list(objects)
-        if any(isinstance(entry, Item) for entry in parsed):
+        if not all(isinstance(entry, Problem) for entry in parsed):
             return parsed
         runners = list(read_runners(text, file, namespace, list(_walk_parents(parent))))
         if not is_toml(file) and _is_likely_yaml(parsed, runners):
@@ -256,15 +265,16 @@ class Scan:
                 self.report.account.add(describe_problem(entry))
         return ()
 
-    def _add_object(self, item: Item) -> None:
-        """Scan an object of a file, and account for what that leaves open."""
+    def _add_object(self, document: ObjectPart | Item) -> None:
+        """Scan a document of a file, and account for what that leaves open."""
+        item = get_item(document)
         if not self._finder.scopes.is_selected(item.file, get_namespace(item.value)):
             self.report.other_namespaces += 1
             return
         before = self._pods.count + len(self._pods.gitlab.runners)
         matches = self._add_item(item)
         is_evaluated = self._pods.count + len(self._pods.gitlab.runners) > before
-        for workload in self._finder.account_for(item, matches, is_evaluated=is_evaluated):
+        for workload in self._finder.account_for(document, matches, is_evaluated=is_evaluated):
             if not _is_written(workload):
                 continue
             for error in find_field_errors(workload.spec):
@@ -294,11 +304,13 @@ class Scan:
         """Scan a string in an object, which may be a runner configuration, a manifest, a script or a template."""
         if not EMBEDDED.search(text):
             return
-        for entry in self._parse(item.extract(path, text), item.file, namespace, item, path):
+        embedded = item.extract(path, text)
+        documents = read(embedded, item.file, item, path)
+        for entry in self._unless_runners(embedded, item.file, documents, namespace, item):
             if isinstance(entry, Item):
                 if self._finder.scopes.is_selected(entry.file, get_namespace(entry.value)):
                     self._add_item(entry)
-            elif entry.source is not None:
+            elif isinstance(entry, Problem) and entry.source is not None:
                 self._add_template(entry.source, item.file, namespace=namespace, inside=format_title(item.value))
 
     def _add_template(self, text: SourceText, file: str, advice: str = "", **place: Any) -> None:

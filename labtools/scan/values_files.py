@@ -7,17 +7,20 @@ from dataclasses import dataclass, replace
 
 from lab.core.texts import printable
 from lab.manifest.podspecs import list_workloads
-from lab.manifest.read import quote_argument, read
-from lab.manifest.workloads import get_namespace
+from lab.manifest.read import quote_argument
+from lab.manifest.workloads import Workload
 from labtools.helm import versions as helm
 from labtools.helm.chart_output import ChartOutput
-from labtools.reader.charts import ChartFinder, Variant
-from labtools.reader.parts import Fit, Role
+from labtools.reader.chart_parts import make_source
+from labtools.reader.charts import Variant
+from labtools.reader.parts import Fit, ObjectPart, Role
 from labtools.reader.rendering import ChartRendering, RenderingJob, render_all
+from labtools.reader.sources import Source
 from labtools.reader.walk import InputReader
 from labtools.scan.diagnosis import ScanDiagnosis
 from labtools.scan.other_values import diagnose_if_suspect, place_finding
 from labtools.scan.unapplied import mark_possible
+from labtools.unjudged.gaps import Gap
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -32,15 +35,8 @@ class ValuesScan:
 def scan_values_files(reader: InputReader, minors: helm.Minors) -> list[ValuesScan]:
     """Return a result for each rendering that helm accepts."""
     selection = reader.selection
-    finder = ChartFinder(
-        listing=reader.listing,
-        known=reader.known_charts,
-        values=(),
-        downloader=selection.downloader,
-        is_exhaustive=True,
-    )
     jobs = []
-    for chart in finder.find().inputs:
+    for chart in reader.charts.inputs:
         for variant in chart.variants[1:]:
             groups = helm.group_minors(chart.chart, minors, [file.path for file in variant.files])
             jobs += [RenderingJob(chart, variant, f"1.{group[-1]}.0") for group in groups]
@@ -57,15 +53,19 @@ def _list_findings(rendering: ChartRendering, reader: InputReader) -> Iterator[S
     chart, variant, *_ = rendering.job
     texts = list(helm.merge_versions({(): rendering.output}))
     output = ChartOutput(chart.chart, rendering.call, texts, reader.listing.exclusions)
-    namespace = reader.selection.namespace
-    for source, text in texts:
-        template = output.templates.get(source)
-        if template is None or source in output.excluded:
+    for name, text in texts:
+        template = output.templates.get(name)
+        if template is None:
             continue
-        for workload in (workload for item in read(text, "") for workload in list_workloads(item)):
-            is_selected = not namespace or get_namespace(workload.item.value) in (None, namespace)
-            if is_selected and (finding := diagnose_if_suspect(workload)):
+        for workload in _list_workloads(make_source(rendering.job, name, [text], reader.selection)):
+            if finding := diagnose_if_suspect(workload):
                 yield _qualify(place_finding(finding, template, output), variant, chart.folder, chart.is_subchart)
+
+
+def _list_workloads(source: Source) -> Iterator[Workload]:
+    for part in source.list_parts():
+        if isinstance(part, ObjectPart) and part.gap is not Gap.OTHER_NAMESPACE:
+            yield from list_workloads(part.item)
 
 
 def _qualify(finding: ScanDiagnosis, variant: Variant, folder: str, is_subchart: bool) -> ScanDiagnosis:

@@ -21,7 +21,7 @@ class Exclusions:
     def __init__(self, patterns: Sequence[str] = (), roots: Sequence[str] = ()) -> None:
         self.paths: dict[str, None] = {}
         """What was excluded so far."""
-        self._patterns = list(patterns)
+        self.patterns = list(patterns)
         self._bases = [Path.cwd(), *(Path(os.path.abspath(root)) for root in roots if os.path.isdir(root))]
         self._used: set[int] = set()
         for pattern in patterns:
@@ -48,7 +48,7 @@ class Exclusions:
 
     def list_unused(self) -> list[str]:
         """Return the patterns that have decided nothing."""
-        return [pattern for index, pattern in enumerate(self._patterns) if index not in self._used]
+        return [pattern for index, pattern in enumerate(self.patterns) if index not in self._used]
 
 
 def format_exclusion(file: str) -> str:

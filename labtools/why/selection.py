@@ -13,6 +13,7 @@ from lab.manifest.workloads import Object, Title, Workload, get_mapping
 from labtools.cluster.client import ClusterReader, KubectlError
 from labtools.pods.finder import PodFinder
 from labtools.pods.load import list_version_warnings
+from labtools.reader.sources import Source
 from labtools.reader.walk import InputReader, InputSelection
 from labtools.unjudged.gaps import Gap, Unjudged
 from labtools.why.computing import FINISHED
@@ -127,8 +128,9 @@ def select_from_cluster(
 
 
 def _split_pods(finder: PodFinder, pods: Iterable[Object]) -> Iterator[Workload]:
+    cluster = Source.from_file("", "cluster")
     for pod in pods:
-        yield from finder.split(Item(value=pod, file="cluster", kind="Pod"))
+        yield from finder.derive(cluster.classify(Item(value=pod, file="cluster", kind="Pod")), cluster)
 
 
 def _add_limit_ranges(finder: PodFinder, cluster: ClusterReader) -> None:

@@ -1,10 +1,10 @@
 """Load workloads as `lab try` does."""
 
-from lab.manifest.read import Item, read
 from labtools.pods.finder import PodFinder
 from labtools.pods.load import collect_workloads
 from labtools.reader.listing import Listing
-from labtools.reader.walk import InputReader, InputSelection, InputText
+from labtools.reader.sources import Source
+from labtools.reader.walk import InputReader, InputSelection
 from labtools.unjudged.exclusions import Exclusions
 
 
@@ -17,12 +17,12 @@ def load_workloads(path, extra_kinds=(), namespace=None):
     return collect_workloads(finder, finder.stream(), path)
 
 
+def derive_workloads(finder, text, file):
+    source = Source.from_file(text, file)
+    return [workload for document in source.read() for workload in finder.derive(document, source)]
+
+
 def parse_workloads(text, file):
     finder = PodFinder()
-    workloads = []
-    for entry in read(text, file):
-        if isinstance(entry, Item):
-            workloads += finder.split(entry)
-        else:
-            finder.add_error(entry, InputText(text, file))
+    workloads = derive_workloads(finder, text, file)
     return collect_workloads(finder, workloads, file)

@@ -2,6 +2,7 @@
 
 import pickle
 import shutil
+from dataclasses import replace
 
 import pytest
 import yaml
@@ -9,15 +10,13 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from lab.core.model import Cell, UsageError
-from lab.manifest.read import read as read_documents
 from labtools.check import gitops
 from labtools.check.server_answers import ServerAnswer
 from labtools.check.subjects import build_subject
 from labtools.helm.values_files import ValuesFile
 from labtools.reader.file_parts import read_parts
-from labtools.reader.objects import list_parts
-from labtools.reader.parts import DeployedUnit, Role
-from labtools.reader.walk import add_keys
+from labtools.reader.parts import Role
+from labtools.reader.sources import Source
 from labtools.unjudged.gaps import Gap, Unjudged
 from tests.labtools.check.fakes import build_exchange
 from tests.labtools.check.samples import DEFINITION, SETTINGS, join, write_chart, write_files, write_object
@@ -242,8 +241,7 @@ VALUES = st.recursive(
     )
 )
 def test_every_document_with_a_header_becomes_a_part_with_a_key_of_its_own(objects):
-    documents = add_keys(read_documents(yaml.safe_dump_all(objects), "a.yaml"), "a.yaml")
-    parts = list(list_parts(documents, DeployedUnit(name="a.yaml", folder="."), Role.DEPLOYED, None))
+    parts = list(replace(Source.from_file(yaml.safe_dump_all(objects), "a.yaml"), key="a.yaml").list_parts())
 
     assert len({part.key for part in parts}) == len(objects)
     assert not [part for part in parts if "{" in build_subject(part).cite()]

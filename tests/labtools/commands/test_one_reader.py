@@ -245,3 +245,22 @@ def test_a_similar_string_does_not_make_values_data(tmp_path, monkeypatch, templ
     monkeypatch.chdir(tmp_path)
     write_shop({}, template)
     assert not Chart.open("shop/app").names_file("prod-eu.yaml")
+
+
+@pytest.mark.parametrize("command", ["why", "try"])
+def test_an_excluded_resource_of_a_build_gives_no_pod(ask, command):
+    resources = {"app/web.yaml": write_deployment("web"), "app/old.yaml": write_deployment("old")}
+    write_files({**resources, "app/kustomization.yaml": "resources: [web.yaml, old.yaml]"})
+
+    document, _ = ask(f"{command} app --render --exclude old.yaml")
+
+    assert len(document["pods" if command == "why" else "not_measured"]) == 1
+
+
+def test_the_settings_of_a_tool_are_no_workload_for_any_command(ask):
+    template = "{spec: {containers: [{name: a, image: a}]}}"
+    settings = f"{{apiVersion: skaffold/v4, kind: Config, metadata: {{name: a}}, template: {template}}}"
+    write_files({"app/web.yaml": write_deployment("web"), "app/skaffold.yaml": settings})
+
+    assert {part["file"] for part in ask("check app")[0]["objects"]} == {"app/web.yaml"}
+    assert len(ask("why app")[0]["pods"]) == 1

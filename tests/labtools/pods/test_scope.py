@@ -10,13 +10,12 @@ import pytest
 import yaml
 
 from lab.cli.main import main
-from lab.manifest.read import read
 from lab.rules.qos import classify
 from labtools.external import programs
 from labtools.pods.finder import PodFinder
 from labtools.pods.origins import Origins
 from labtools.scan import candidates
-from tests.labtools.manifests import load_workloads, open_input
+from tests.labtools.manifests import derive_workloads, load_workloads, open_input
 
 KUSTOMIZATION = "kustomization.yaml"
 BOTH = {"cpu": "100m", "memory": "64Mi"}
@@ -243,8 +242,7 @@ def place_first_pod(outputs, namespace):
     finder = PodFinder(open_input(namespace=namespace))
     workloads = []
     for file, text in outputs.items():
-        for item in read(text, file):
-            workloads += finder.split(item)
+        workloads += derive_workloads(finder, text, file)
     [placement] = finder.place(workloads[0].item.file, workloads[0].namespace)
     return placement
 

@@ -11,6 +11,7 @@ import yaml
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from labtools.reader.sources import Source
 from labtools.scan.inputs import Scan
 from labtools.unjudged.gaps import Gap
 from tests.helpers.selection import scale_examples
@@ -39,7 +40,7 @@ concurrent = 4
 
 def scan(text, file="f.yaml", **options):
     scanner = Scan(open_input())
-    scanner.add_text(text, file, **options)
+    scanner.add_source(Source.from_file(text, file, **options))
     return scanner.finish()
 
 
@@ -287,9 +288,8 @@ def test_strings_in_terraform_are_scanned(folder):
 
 def test_the_namespace_filter_keeps_objects_without_a_namespace():
     scanner = Scan(open_input(namespace="team"))
-    scanner.add_text(
-        "\n---\n".join([POD, POD.replace("web", "a, namespace: team"), POD.replace("web", "b, namespace: x")]), "f"
-    )
+    text = "\n---\n".join([POD, POD.replace("web", "a, namespace: team"), POD.replace("web", "b, namespace: x")])
+    scanner.add_source(Source.from_file(text, "f"))
 
     assert [diagnosis.name for diagnosis in scanner.finish().hits] == ["web", "a"]
 

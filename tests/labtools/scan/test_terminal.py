@@ -7,6 +7,7 @@ from dataclasses import replace
 
 import pytest
 
+from labtools.reader.sources import Source
 from labtools.scan.inputs import Scan
 from labtools.scan.terminal import MAX_ROWS, render_lines
 from tests.labtools.manifests import open_input
@@ -27,7 +28,7 @@ def scan(*texts, version=None):
     """Scan each text as a file: 0.yaml, 1.yaml and so on."""
     scanner = Scan(open_input(), templates=True, version=version)
     for number, text in enumerate(texts):
-        scanner.add_text(text, f"{number}.yaml")
+        scanner.add_source(Source.from_file(text, f"{number}.yaml"))
     return scanner.finish()
 
 

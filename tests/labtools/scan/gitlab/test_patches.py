@@ -7,6 +7,7 @@ import json
 import pytest
 
 from lab.cli.main import main
+from labtools.reader.sources import Source
 from labtools.scan.cure import PATCH_FLAG, render_runner_patch
 from labtools.scan.inputs import Scan
 from tests.labtools.manifests import open_input
@@ -24,7 +25,7 @@ def patch(content, key="patch"):
 def scan(*texts, file="input"):
     scanner = Scan(open_input())
     for text in texts:
-        scanner.add_text(text, file)
+        scanner.add_source(Source.from_file(text, file))
     return scanner.finish()
 
 
