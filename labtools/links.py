@@ -55,8 +55,21 @@ def search_folder(folder: str) -> str | None:
     return None
 
 
+def find_git_path(path: str) -> str | None:
+    """Return the name of a path that leads into ``.git`` without any link, unless the command line names it."""
+    is_in_git = any(map(_is_git, Path(path).parts)) and not _may_reach(Path(path), path)
+    return _name_briefly(Path(path)) if is_in_git else None
+
+
+def has_git(folder: str) -> bool:
+    """Return whether a directory has ``.git`` at any depth."""
+    return any(any(map(_is_git, folders)) for _, folders, _ in os.walk(folder))
+
+
 def describe(link: str) -> str:
     """Return the reason why something is not read."""
+    if not os.path.islink(link):
+        return f"{format_file_name(link)} is in .git, which is never read"
     return f"the link {format_file_name(link)} leads out of the input"
 
 

@@ -11,6 +11,7 @@ from pathlib import Path
 
 from lab.core.files import write_atomically
 from lab.core.signals import scratch_directory
+from labtools import links
 from labtools.external import programs
 from labtools.helm.chart import Chart, Location
 from labtools.helm.charts import CHART_FILE
@@ -23,9 +24,12 @@ _ARCHIVES: dict[Hashable, bytes] = {}
 def complete(chart: Chart, emptied: Collection[Location] = ()) -> Iterator[str | None]:
     """Yield a copy with the local and the downloaded dependencies in ``charts``; None if it would not differ.
 
+    It has no ``.git``, where CI keeps its token, because a template can read and quote every file of its chart.
     Raise ToolFailure for a fault of the machine. After any other failure, helm names the dependency that is missing.
     """
-    if not emptied and not any(part.is_linked or part.downloads or part.dropped for part, _ in chart.walk()):
+    has_git = links.has_git(chart.location.file)
+    is_incomplete = any(part.is_linked or part.downloads or part.dropped for part, _ in chart.walk())
+    if not (emptied or has_git or is_incomplete):
         yield None
         return
     with scratch_directory("lab-chart-") as folder:
@@ -33,6 +37,8 @@ def complete(chart: Chart, emptied: Collection[Location] = ()) -> Iterator[str |
         try:
             _copy(chart, copy, emptied)
         except OSError as error:
+            if has_git:
+                raise
             _require_no_fault(programs.ToolResult.from_os_error(error))
             yield None
         else:

@@ -61,7 +61,8 @@ def _add_chart(chart: InflatedChart, root: Path, downloader: ChartDownloader) ->
     versioned = f"{name}-{version}" if version and repository else ""
     folder = os.path.normpath(os.path.join(chart.folder, home or "charts", versioned, name))
     if os.path.isdir(folder):
-        for directory, _, names in os.walk(folder, followlinks=True):
+        for directory, folders, names in os.walk(folder, followlinks=True):
+            folders[:] = [subfolder for subfolder in folders if subfolder != ".git"]
             for file in names:
                 _copy_file(os.path.join(directory, file), root)
     elif repository:

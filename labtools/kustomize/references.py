@@ -71,7 +71,7 @@ class References:
         self.links: dict[str, str] = {}
         """The target of each path that leads through a symbolic link."""
         self.leaving_link: str | None = None
-        """One of those that leads out of the input. Nothing is read through it."""
+        """One of those that leads out of the input, or a path in ``.git``. Nothing is read through it."""
         self._pending = [(os.path.realpath(root), False)]
         visited = set()
         while self._pending:
@@ -143,7 +143,7 @@ class References:
     def _resolve(self, folder: str, name: str) -> str:
         """Return the path of a name. As in Kustomize, ``..`` is resolved before links."""
         path = os.path.normpath(os.path.join(folder, name.replace("\0", "")))
-        if link := links.find_leaving_link(path):
+        if link := links.find_leaving_link(path) or links.find_git_path(path):
             self.leaving_link = link
             return ""
         target = os.path.realpath(path)

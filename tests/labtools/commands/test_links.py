@@ -11,6 +11,7 @@ from labtools.reader.file_parts import read_parts
 from labtools.reader.listing import Listing
 from labtools.reader.walk import InputReader, InputSelection
 from labtools.unjudged.gaps import Gap
+from tests.labtools.commands.test_render import needs_helm
 
 POD = """\
 apiVersion: v1
@@ -112,3 +113,28 @@ def test_a_chart_with_a_link_is_not_passed_until_the_target_is_named():
 
     assert main(["scan", "deploy", "--templates"]) == EXIT_UNKNOWN
     assert main(["scan", "deploy", "../notes", "--templates"]) == EXIT_OK
+
+
+@needs_helm
+@pytest.mark.parametrize("arguments", [[".", "--render"], ["--helm", "."]], ids=["--render", "--helm"])
+@pytest.mark.parametrize("folder", [".git", "vendor/.git"])
+def test_a_chart_is_rendered_without_its_git_directory(capfd, arguments, folder):
+    template = POD.replace("NAME", f'web{{{{ .Files.Get "{folder}/token" }}}}')
+    write({"Chart.yaml": CHART, "templates/pod.yaml": template, f"{folder}/token": "-private"})
+
+    assert main(["scan", "--json", *arguments]) == EXIT_FALSIFIED
+
+    assert [finding["name"] for finding in json.loads(capfd.readouterr().out)["findings"]] == ["web"]
+
+
+@pytest.mark.parametrize(
+    "kustomization", [KUSTOMIZATION.format(".git/pod.yaml"), "configMapGenerator: [{name: a, envs: [.git/pod.yaml]}]"]
+)
+def test_a_kustomization_that_names_a_file_in_git_is_not_built(capfd, kustomization):
+    write({"kustomization.yaml": kustomization})
+
+    main(["why", ".", "--render", "--details"])
+
+    output = " ".join("".join(capfd.readouterr()).split())
+    assert "private-name" not in output
+    assert ".git/pod.yaml is in .git, which is never read" in output
