@@ -26,14 +26,14 @@ BIN := .venv/bin
 INSTALL := $(BIN)/pip install --quiet --disable-pip-version-check --constraint constraints.txt --editable
 INSTALL_PACKAGES := sh scripts/install-packages.sh
 # Any Python can run this. Its version is `requires-python` in pyproject.toml.
-CHECK_PYTHON := import sys; sys.version_info >= (3, 11) or sys.exit("%s is Python %s, but the lab needs 3.11 or later: \
-	install a newer one and name it, as in make %s PYTHON=python3.13" % (sys.argv[1], sys.version.split()[0], sys.argv[2]))
+CHECK_PYTHON := import sys; sys.version_info >= (3, 15) or sys.exit("%s is Python %s, but the lab needs 3.15 or later: \
+	install a newer one and name it, as in make %s PYTHON=python3.15" % (sys.argv[1], sys.version.split()[0], sys.argv[2]))
 NAME_VENV_PACKAGE := import sys; print("python3.%d-venv" % sys.version_info[1])
 # A worker runs whole files, whose tests share their node. tests/conftest.py chooses their groups and the number of workers.
 PARALLEL := --numprocesses=auto --dist=loadgroup --no-loadscope-reorder
 # The compilers build User-Mode Linux if neither KVM nor a prebuilt kernel is available.
 PACKAGES := bc bison debian-archive-keyring e2fsprogs fakeroot flex gcc git libc6-dev mmdebstrap openssh-client patch \
-	python3-venv uidmap xz-utils
+	uidmap xz-utils
 # Only one engine needs each of these. They are skipped if APT does not know them; a run then names those it needs.
 OPTIONAL_PACKAGES := libvdeplug-slirp qemu-system-x86 qemu-utils vdeplug
 TEST_PACKAGES := skopeo $(if $(shell command -v busybox 2>/dev/null),,busybox-static)
@@ -125,7 +125,7 @@ confirm-k3s: .venv/.installed ## check the assumptions in lab/kubernetes/k3s.md 
 constraints: | venv-package ## pin the newest releases of all Python packages in constraints.txt
 	$(PYTHON) -m venv build/uv
 	build/uv/bin/pip install --quiet --disable-pip-version-check --upgrade uv
-	build/uv/bin/uv pip compile pyproject.toml --all-extras --universal --python-version 3.11 --upgrade --quiet \
+	build/uv/bin/uv pip compile pyproject.toml --all-extras --universal --python-version 3.15 --upgrade --quiet \
 		--no-annotate --custom-compile-command 'make constraints' --output-file constraints.txt
 
 clean: ## remove .venv and the tools' caches

@@ -15,7 +15,8 @@ from lab.nodes.local import image, kernel, network
 from lab.runner.plan import Plan
 
 GITHUB_RUNNER = "ubuntu-latest"
-CONTAINER_IMAGE = "debian:13"
+# Debian 13, whose own Python is too old for the lab.
+CONTAINER_IMAGE = "python:3.15-slim-trixie"
 ARTIFACTS = "/opt/lab-artifacts"
 APT_INSTALL = "apt-get install -y --no-install-recommends"
 REQUIRE_SOURCE = ': "${LAB_SOURCE:?set the repository variable LAB_SOURCE to the pip URL of the lab, git+https://...}"'
@@ -157,7 +158,7 @@ def _build_setup_steps() -> list[dict[str, Any]]:
     return [
         {"run": REQUIRE_SOURCE},
         # The cache action includes the compression tool in its key, so every job has the same one.
-        {"run": f"apt-get update && {APT_INSTALL} ca-certificates git python3-venv zstd"},
+        {"run": f"apt-get update && {APT_INSTALL} ca-certificates git zstd"},
         # The checkout is not owned by the container's user.
         {"run": 'git config --global --add safe.directory "*"'},
         {"uses": "actions/checkout@v7", "with": {"fetch-depth": 0}},

@@ -89,7 +89,7 @@ def test_every_package_has_a_wheel_for_the_images_of_the_manual(architecture: st
     assert images == PLATFORMS.keys()
     uv = Path(install_packages(tmp_path / "tools", "uv"), "uv")
     for platform in PLATFORMS.values():
-        target = ["--python-version", "3.12", "--python-platform", f"{architecture}-{platform}"]
+        target = ["--python-version", "3.15", "--python-platform", f"{architecture}-{platform}"]
         argv = [uv, "pip", "compile", "--no-python-downloads", "--only-binary", ":all:", *target, "pyproject.toml"]
         result = subprocess.run(argv, cwd=ROOT, capture_output=True, text=True, timeout=600, check=False)
         assert result.returncode == 0, result.stderr

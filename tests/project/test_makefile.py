@@ -141,7 +141,7 @@ def test_an_old_python_is_named_with_a_remedy_that_replaces_its_environment(tmp_
 
 
 def test_a_complete_environment_is_updated_whatever_the_default_python(tmp_path, make_with_python):
-    assert make_with_python("3.13.0").returncode == 0
+    assert make_with_python("3.15.0").returncode == 0
     (tmp_path / ".venv/bin/other").touch()
     os.utime(tmp_path / ".venv/.installed", (0, 0))
 
@@ -150,11 +150,11 @@ def test_a_complete_environment_is_updated_whatever_the_default_python(tmp_path,
 
 
 def test_an_environment_that_the_user_has_created_keeps_its_packages(tmp_path, make_with_python):
-    assert make_with_python("3.13.0").returncode == 0
+    assert make_with_python("3.15.0").returncode == 0
     (tmp_path / ".venv/bin/other").touch()
     (tmp_path / ".venv/.installed").unlink()
 
-    assert make_with_python("3.13.0").returncode == 0
+    assert make_with_python("3.15.0").returncode == 0
     assert (tmp_path / ".venv/bin/other").exists()
 
 

@@ -10,7 +10,7 @@ from collections.abc import Callable, Mapping, Sequence, Set
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Generic, Literal
 
-from typing_extensions import TypeVar
+from typing import TypeVar
 
 from lab.core.model import Cell, Raw, Stamp, sha256_text
 from lab.core.node_scripts import hash_scripts

@@ -40,7 +40,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import KW_ONLY, dataclass, replace
 from typing import Any, Generic, TypeAlias, TypeVar
 
-from typing_extensions import override
+from typing import override
 
 from lab.core.model import Extended
 from lab.core.partial_text import UnknownPart
