@@ -1,7 +1,5 @@
 """Compare `lab scan --render` on a folder with rendering and scanning each chart and kustomization in sequence."""
 
-from __future__ import annotations
-
 import argparse
 import json
 import os

@@ -6,8 +6,6 @@ startup, and the peak memory. Neither linter checks a pod-level block, so they s
 a common tool; jq runs the article's query, extended to pod templates. A missing program is reported and skipped.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import os

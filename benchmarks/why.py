@@ -1,7 +1,5 @@
 """Compare the CPU time and memory of `lab why` and `lab scan` on a generated list of running pods."""
 
-from __future__ import annotations
-
 import argparse
 import json
 import random

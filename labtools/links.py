@@ -4,8 +4,6 @@ A job in CI runs on other people's branches, and a report can quote what was rea
 its own Git work tree, or into a path on the command line. It may never lead into ``.git``, where CI keeps its token.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterable, Iterator
 from contextlib import suppress

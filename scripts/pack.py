@@ -7,8 +7,6 @@ stage, and its runs are added to lab/results/shipped_runs.txt. A fixture stands 
 in results/ itself, and its runs are not listed.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import sys

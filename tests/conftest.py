@@ -1,7 +1,5 @@
 """Shared fixtures: the artifacts folder, and deterministic Hypothesis examples."""
 
-from __future__ import annotations
-
 import fcntl
 import gc
 import math

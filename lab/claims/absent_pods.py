@@ -4,8 +4,6 @@ A Pending pod is not evicted, restarted or OOM-killed, so ``'db' not in steps.lo
 ``steps.low.pods.db.reason != 'Evicted'`` are true of it too.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from typing import Any
 

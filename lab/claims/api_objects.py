@@ -7,8 +7,6 @@ therefore carries the keys that it may have. With ``limits`` stored as ``{"memor
 * ``limits.cpu != '1'`` is UNKNOWN, because only ``in`` and ``not in`` accept an absent key.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Evaluate the effect of a claim, which is its row in the first table of a report."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, NamedTuple
 

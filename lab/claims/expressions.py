@@ -6,8 +6,6 @@ iterating over or counting its container, so a missing measurement never makes a
 text follows the rules of :mod:`lab.claims.hidden`, and a pod's status those of :mod:`lab.claims.api_objects`.
 """
 
-from __future__ import annotations
-
 import ast
 import functools
 import operator

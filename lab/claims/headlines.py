@@ -1,7 +1,5 @@
 """Decide where a claim's headline is true, and fill in its placeholders."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 

@@ -8,8 +8,6 @@ result only if it has a rule for hidden text. With ``output`` stored as ``connec
 * ``output > 5`` raises Missing.
 """
 
-from __future__ import annotations
-
 import math
 import re
 from collections.abc import Callable, Iterable, Sequence

@@ -1,7 +1,5 @@
 """Quote the prose before the first claim of CLAIM.md in a document of another folder."""
 
-from __future__ import annotations
-
 import posixpath
 import re
 from urllib.parse import urlsplit

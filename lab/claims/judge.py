@@ -1,7 +1,5 @@
 """Turn raw output into an observation and verdicts, without I/O."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Callable, Container, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Parse the claims in CLAIM.md and evaluate them against the view of a stage."""
 
-from __future__ import annotations
-
 import ast
 import functools
 import re

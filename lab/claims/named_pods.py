@@ -1,7 +1,5 @@
 """Find the texts of a claim that no list of pods or containers can have, such as a misspelt name."""
 
-from __future__ import annotations
-
 import ast
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import replace

@@ -5,8 +5,6 @@ An attempt records the digest of ``when: minor >= 35``, and the claim now has ``
 needs no trust, and may come from the attempt, from Git or from a guess.
 """
 
-from __future__ import annotations
-
 import functools
 from collections.abc import Callable, Iterable, Set
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Round the figure of an effect so that it cannot seem to contradict the verdict."""
 
-from __future__ import annotations
-
 import ast
 from collections.abc import Collection, Iterable, Mapping
 from typing import Any

@@ -1,7 +1,5 @@
 """The names in each stage's view, so that `lab plan` can check a claim before anything is measured."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 from lab.experiment.model import Experiment

@@ -1,7 +1,5 @@
 """The mappings and lists of a stage's view as an expression sees them. They record what it reads."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field

@@ -4,13 +4,10 @@ The walk finds wrong names, the texts that stand for pods, and the values that t
 branch. Only the evaluator can tell which values a verdict has really read.
 """
 
-from __future__ import annotations
-
 import ast
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from itertools import pairwise
-from typing import TypeAlias
 
 from lab.claims.api_objects import ApiShape
 from lab.claims.expressions import compile_expression
@@ -64,7 +61,7 @@ class _Part:
         return isinstance(self.shape, Mapping) or (isinstance(self.shape, Each) and bool(self.shape.kind))
 
 
-_Options: TypeAlias = "list[_Part | _Options | str | None]"
+type _Options = list[_Part | _Options | str | None]
 """What an expression may evaluate to: parts of the view, lists that the claim builds, and constant texts.
 
 None is anything else.

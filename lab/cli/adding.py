@@ -1,7 +1,5 @@
 """`lab summary --add`: check the attempts of other folders, store them, and say what became of them."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 from pathlib import Path

@@ -1,7 +1,5 @@
 """`lab bisect`: find the release where a verdict changes."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated

@@ -1,7 +1,5 @@
 """The answer and the table with which `lab run` and `lab summary` end."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from lab.core.markdown import strip_markup

@@ -1,7 +1,5 @@
 """`lab doctor`: check the prerequisites of a run."""
 
-from __future__ import annotations
-
 import shlex
 from pathlib import Path
 from typing import TYPE_CHECKING

@@ -1,7 +1,5 @@
 """The program behind `make experiments`. Its arguments are versions or folders of binaries."""
 
-from __future__ import annotations
-
 import sys
 import traceback
 from collections.abc import Sequence

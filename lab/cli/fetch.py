@@ -1,7 +1,5 @@
 """`lab fetch` prepares the components of a local node in advance, and exports them for other machines."""
 
-from __future__ import annotations
-
 import shlex
 import tempfile
 from pathlib import Path

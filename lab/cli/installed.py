@@ -1,7 +1,5 @@
 """Installation and bug report hints, based on where the package was installed from."""
 
-from __future__ import annotations
-
 import json
 import shlex
 import shutil

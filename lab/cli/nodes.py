@@ -1,7 +1,5 @@
 """Subcommands for kept and leftover nodes: `lab nodes`, `ssh`, `down` and `gc`."""
 
-from __future__ import annotations
-
 import os
 import shlex
 from dataclasses import asdict

@@ -1,7 +1,5 @@
 """Build the `lab run` commands that the terminal shows, so that they can be pasted."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Sequence
 from dataclasses import asdict, replace

@@ -1,7 +1,5 @@
 """Run a function in a child process that no signal can end before it is ready to clean up."""
 
-from __future__ import annotations
-
 import logging
 import os
 import pickle
@@ -12,16 +10,14 @@ from contextlib import contextmanager, suppress
 from multiprocessing import Pipe, get_context, resource_tracker
 from multiprocessing.connection import Connection
 from threading import Thread
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from lab.core.model import Interrupted, LabError
 from lab.core.progress import configure_logging
 from lab.core.signals import defer_signals, ignore_signals, interrupt_on_signal
 
-T = TypeVar("T")
 
-
-class Child(Generic[T]):
+class Child[T]:
     """A child process. Its signals stay pending until it enters ``interrupt_on_signal``. Its result must be small.
 
     A fork starts at once but is safe only on Linux. Otherwise, a new interpreter receives a copy of the function.

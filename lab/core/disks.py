@@ -4,8 +4,6 @@ A program that cannot write cannot log that either, and its cleanup frees the sp
 the program runs: looking at it after the failure is too late.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import shutil

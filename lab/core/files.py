@@ -1,7 +1,5 @@
 """Write files so that a full disk or a killed process leaves the previous content, and explain failures."""
 
-from __future__ import annotations
-
 import errno
 import os
 import shutil

@@ -3,12 +3,9 @@
 import json
 import textwrap
 from collections.abc import Iterable, Sequence
-from typing import TypeVar
 
 from rich.cells import cell_len, set_cell_size
 
-K = TypeVar("K")
-V = TypeVar("V")
 MIB = 1 << 20
 
 encode_json = json.JSONEncoder(ensure_ascii=False, check_circular=False).encode
@@ -31,7 +28,7 @@ def format_gib(size_bytes: float) -> str:
     return f"{size_bytes / (1 << 30):.1f} GiB"
 
 
-def group_pairs(pairs: Iterable[tuple[K, V]]) -> dict[K, list[V]]:
+def group_pairs[K, V](pairs: Iterable[tuple[K, V]]) -> dict[K, list[V]]:
     """Group values by key, both in their order, so that a text which several versions share is shown once."""
     groups: dict[K, list[V]] = {}
     for key, value in pairs:
@@ -66,7 +63,7 @@ def wrap(text: str, width: int, indent: str = "", hang: int = 0) -> list[str]:
 def align(rows: Sequence[Sequence[str]]) -> list[str]:
     """Pad every column to its widest cell on a terminal, with two spaces before it."""
     widths = [max(map(cell_len, column)) for column in zip(*rows, strict=True)]
-    return ["  " + "  ".join(map(set_cell_size, row, widths)) for row in rows]
+    return ["  " + "  ".join(map(set_cell_size, row, widths, strict=True)) for row in rows]
 
 
 def merge_encoded(first: str, second: str) -> str:

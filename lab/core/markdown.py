@@ -1,7 +1,5 @@
 """Markdown formatting that escapes names from manifests and output from nodes."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Sequence
 

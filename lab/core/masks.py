@@ -1,7 +1,5 @@
 """The mask that replaces a Secret's value in stored text, such as ``***[database/password]***``."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 

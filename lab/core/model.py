@@ -1,7 +1,5 @@
 """Shared records, and errors with their exit codes. Names include their unit (``timeout_s``, ``memory_mib``)."""
 
-from __future__ import annotations
-
 import enum
 import hashlib
 import json

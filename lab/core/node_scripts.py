@@ -4,8 +4,6 @@
 digest is an input of the user, as a manifest is.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping
 from pathlib import Path
 

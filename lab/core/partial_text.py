@@ -1,7 +1,5 @@
 """Stored text of which the lab has masked or cut a part."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """The interface through which a run reports its progress: one row for each build and each cell."""
 
-from __future__ import annotations
-
 import logging
 import sys
 from contextlib import AbstractContextManager, nullcontext

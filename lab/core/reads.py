@@ -1,7 +1,5 @@
 """Name a measured value that a claim reads, and its step, pod and container."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 

@@ -1,7 +1,5 @@
 """What became of the rented nodes of a command, and what they cost."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from decimal import Decimal

@@ -1,7 +1,5 @@
 """Build the arguments of `lab run`, for the commands that the lab advises and for those that it starts."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 

@@ -1,18 +1,12 @@
 """Run a process for each task, as many at a time as all of those tasks allow."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from multiprocessing import connection
-from typing import Generic, TypeVar
 
 from lab.core.children import Child
 
-TaskT = TypeVar("TaskT")
-ResultT = TypeVar("ResultT")
 
-
-class Scheduler(Generic[TaskT, ResultT]):
+class Scheduler[TaskT, ResultT]:
     """The caller fills ``waiting``, and removes a process from ``running`` once it has read its result."""
 
     def __init__(self, create: Callable[[TaskT], Child[ResultT]], count_parallel: Callable[[TaskT], int]) -> None:

@@ -4,8 +4,6 @@ The first signal also starts a grace period. When it is over, commands on nodes 
 block waits for a silent node. It does not limit an :func:`uninterrupted` block, such as the deletion of that node.
 """
 
-from __future__ import annotations
-
 import math
 import signal
 import tempfile
@@ -16,15 +14,12 @@ from concurrent.futures import Future, wait
 from contextlib import contextmanager, nullcontext, suppress
 from dataclasses import dataclass
 from types import FrameType
-from typing import TypeVar
 
 from lab.core.model import Interrupted
 
 SIGNALS = tuple(getattr(signal, name) for name in ("SIGINT", "SIGTERM", "SIGHUP") if hasattr(signal, name))
 WAKE_UP_S = 0.2
 GRACE_S = 3.0
-
-T = TypeVar("T")
 
 
 @dataclass(slots=True)
@@ -86,7 +81,7 @@ def scratch_directory(prefix: str) -> Iterator[str]:
         yield folder
 
 
-def wait_for_result(future: Future[T]) -> T:
+def wait_for_result[T](future: Future[T]) -> T:
     """Return the result of another thread, and handle signals in the meantime.
 
     Only the main thread runs signal handlers, and a signal that another thread receives does not wake it. With a plain

@@ -1,7 +1,5 @@
 """Read text files and standard input."""
 
-from __future__ import annotations
-
 import base64
 import json
 import os

@@ -1,7 +1,5 @@
 """Kubernetes versions: their syntax, and one order for releases, pre-releases, k3s and custom builds."""
 
-from __future__ import annotations
-
 import functools
 import math
 import re

@@ -1,7 +1,5 @@
 """Cases: the pods and other objects of an experiment, each combined from its manifest and its table."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import NamedTuple
 

@@ -1,16 +1,13 @@
 """Decode TOML data into records, with errors that name the key and the allowed values."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from types import NoneType, UnionType
-from typing import Annotated, Any, Literal, TypeVar, Union, get_args, get_origin
+from typing import Annotated, Any, Literal, Union, get_args, get_origin
 
 import msgspec
 
 from lab.core.model import UsageError
 
-T = TypeVar("T")
 _TYPE_NAMES = {str: "a string", int: "an integer", float: "a number", bool: "a boolean"}
 
 
@@ -18,7 +15,7 @@ class TomlTable(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """A TOML table. Unknown keys are rejected, so that a typo never selects a default."""
 
 
-def decode(value: object, schema: type[T], key: str = "") -> T:
+def decode[T](value: object, schema: type[T], key: str = "") -> T:
     """Convert the value at ``key``; raise UsageError for its innermost invalid part."""
     try:
         return msgspec.convert(value, schema)

@@ -1,7 +1,5 @@
 """Read the pods of the dry-run stage. The lab neither checks nor changes them: that is up to the API server."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from functools import lru_cache
 

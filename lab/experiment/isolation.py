@@ -1,7 +1,5 @@
 """Refuses input that would give a real image access to the node and this machine, and lists what is not checked."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import Any
 

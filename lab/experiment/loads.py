@@ -1,7 +1,5 @@
 """Container commands that generate a load."""
 
-from __future__ import annotations
-
 import posixpath
 from pathlib import PurePosixPath
 
@@ -75,7 +73,7 @@ def find_write_error(path: str, name: str, original: JSON, spec: JSON) -> str:
         original_container = _find_container(original, name)
         container = _find_container(spec, name)
         return _find_write_error(folder, original_container, container, spec)
-    except (AttributeError, KeyError, TypeError):
+    except AttributeError, KeyError, TypeError:
         # The API server's rejection names the malformed field.
         return ""
 

@@ -1,7 +1,5 @@
 """Find the folder of the experiment that the user means."""
 
-from __future__ import annotations
-
 import os
 import shlex
 from collections.abc import Sequence

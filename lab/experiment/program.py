@@ -1,7 +1,5 @@
 """The program that an experiment runs on its nodes: a Go module or an executable file in its folder."""
 
-from __future__ import annotations
-
 import os
 from dataclasses import dataclass
 from pathlib import Path

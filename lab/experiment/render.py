@@ -1,7 +1,5 @@
 """Render substituted pods and other objects as YAML. The stamp covers these bytes."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 
 from lab.core.model import JSON, canonical_json, sha256_text

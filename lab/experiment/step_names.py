@@ -3,8 +3,6 @@
 Objects that share a name are one case. A step that names one of them gets a case with only that object.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 

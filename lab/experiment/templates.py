@@ -1,7 +1,5 @@
 """The Jinja environment of an experiment."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from pathlib import Path

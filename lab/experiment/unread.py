@@ -1,7 +1,5 @@
 """Name the entries of ``manifests/`` that the lab does not read."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterator
 from pathlib import Path

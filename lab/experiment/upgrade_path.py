@@ -1,7 +1,5 @@
 """Generate the steps of an upgrade path with running pods."""
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Mapping, Sequence
 from dataclasses import replace

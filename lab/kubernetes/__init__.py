@@ -1,7 +1,5 @@
 """Install Kubernetes on a node, as one of two distributions: k3s.py and upstream/."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 from importlib import import_module
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The interfaces of a distribution and a single-node cluster, and their common kubelet configuration."""
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Copies cached binaries to an artifacts folder, in the layouts that :mod:`lab.kubernetes.binaries.releases` reads."""
 
-from __future__ import annotations
-
 import shutil
 from collections.abc import Sequence
 from pathlib import Path

@@ -7,8 +7,6 @@ node is Ready. The kubelet's settings are in a drop-in, because a flag such as `
 replace an entire map.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from dataclasses import replace
@@ -188,7 +186,7 @@ def _build_gate_arguments(gates: Mapping[str, Mapping[str, bool]]) -> dict[str, 
 def _start_with_retry(node: Node, check: NodeCheck) -> None:
     try:
         _start(node, check)
-    except (CommandError, NodeFault):
+    except CommandError, NodeFault:
         # Some releases can exit during their first start (k3s-io/k3s#7328), which the installer's unit hides.
         _start(node, check)
 

@@ -1,7 +1,5 @@
 """Parsers for the output of ``node_facts.sh`` and for the feature gates in a component's metrics."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ Sources: ``getNewReplicaSet`` in pkg/controller/deployment/sync.go, ``getJobFrom
 pkg/controller/cronjob/utils.go, and plugin/pkg/auth/authorizer/rbac/bootstrappolicy/controller_policy.go.
 """
 
-from __future__ import annotations
-
 from lab.core.model import JSON
 from lab.manifest.controllers import LONGEST_HASH, SCHEDULED_MINUTE
 from lab.manifest.workloads import Object, get_group, get_mapping, list_mappings

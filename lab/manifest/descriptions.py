@@ -1,7 +1,5 @@
 """Recognize the output of `kubectl describe`, whole or in part. Some of it is valid YAML, but none is a manifest."""
 
-from __future__ import annotations
-
 import re
 
 _PREAMBLE = re.compile(r"(?:[ \t\r]*\n|(?:---|```\w*|[ \t]*\[?\.\.\.\]?)[ \t\r]*\n|(?![\w-]+: )(?=.*kubectl ).*\n)*")

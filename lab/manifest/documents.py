@@ -4,8 +4,6 @@ PyYAML alone cannot: it writes the strings ``Y`` and ``4821e07`` without quotes,
 number, and it reads ``12:30`` as 750.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterable

@@ -1,7 +1,5 @@
 """Parse JSON, streaming the items of lists such as the output of ``kubectl get -o json``."""
 
-from __future__ import annotations
-
 import json
 import math
 import re

@@ -1,7 +1,5 @@
 """Find pod specs by their structure in objects of any kind."""
 
-from __future__ import annotations
-
 import functools
 from collections.abc import Iterator, Mapping
 from contextlib import suppress

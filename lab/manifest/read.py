@@ -1,7 +1,5 @@
 """Parse YAML (including KYAML) and JSON into Kubernetes objects with their source locations."""
 
-from __future__ import annotations
-
 import functools
 import itertools
 import os
@@ -76,7 +74,7 @@ class SourceText:
     def _positions(self) -> Position | None:
         try:
             return read_positions(replace_lone_surrogates(self.text))
-        except (yaml.YAMLError, RecursionError):
+        except yaml.YAMLError, RecursionError:
             # Valid JSON can be invalid YAML, for example with a key of more than 1,024 characters.
             return None
 
@@ -252,7 +250,7 @@ def identify_file(path: str) -> object:
     """Return a value that is equal for all names of a file."""
     try:
         state = os.stat(path)
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return path
     return (state.st_dev, state.st_ino) if state.st_ino and path != "-" else path
 

@@ -1,7 +1,5 @@
 """Evaluate label selectors, as the API server and the scheduler do."""
 
-from __future__ import annotations
-
 from lab.manifest.workloads import Object, get_mapping, list_mappings
 
 

@@ -1,7 +1,5 @@
 """The record of a pod or pod template, shared by all subcommands and experiments."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping
 from dataclasses import dataclass

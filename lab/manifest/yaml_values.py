@@ -3,8 +3,6 @@
 A YAML node tree takes about 50 times the memory of its text, so none is built and list items are streamed.
 """
 
-from __future__ import annotations
-
 import base64
 import math
 import re

@@ -1,7 +1,5 @@
 """The registry of providers, which create and delete nodes."""
 
-from __future__ import annotations
-
 from importlib import import_module
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """The files of an artifacts folder and their checksums, which are kept in the format of sha256sum(1)."""
 
-from __future__ import annotations
-
 import re
 import tarfile
 import tempfile

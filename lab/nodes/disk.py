@@ -1,7 +1,5 @@
 """Check the free disk space of a node."""
 
-from __future__ import annotations
-
 from lab.core.formatting import MIB
 from lab.nodes.host import Command, Host
 

@@ -4,8 +4,6 @@ The kernel releases the lock when the process dies. `lab gc` deletes unlocked no
 unexpired and running.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -1,7 +1,5 @@
 """Command execution on a host, and polling with a deadline."""
 
-from __future__ import annotations
-
 import contextlib
 import hashlib
 import io
@@ -17,7 +15,7 @@ import time
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from pathlib import Path
-from typing import IO, Protocol, TypeVar
+from typing import IO, Protocol
 
 from lab.core.model import CommandError, NodeError, WaitTimeout
 
@@ -27,8 +25,6 @@ NOT_EXECUTABLE = 126
 ERROR_LINES = 20
 
 log = logging.getLogger(__name__)
-
-T = TypeVar("T")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -110,7 +106,7 @@ class Deadline:
         return max(0.0, self.at_s - read_connected_s())
 
 
-def wait_until(
+def wait_until[T](
     description: str, probe: Callable[[], tuple[T | None, str]], deadline: Deadline, *, interval_s: float = 0.5
 ) -> T:
     """Poll ``probe``, which returns (value, state), until the value is neither None nor False, and return it.

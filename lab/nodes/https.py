@@ -1,7 +1,5 @@
 """Connections to servers on the internet: which certificate authorities they trust, and why one has failed."""
 
-from __future__ import annotations
-
 import ssl
 from typing import Any
 

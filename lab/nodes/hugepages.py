@@ -1,7 +1,5 @@
 """Validates and reserves huge pages. The kubelet reads their number only at startup."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from lab.core.model import NodeError, UsageError

@@ -1,7 +1,5 @@
 """Read a node's systemd journal from a known position."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from lab.core.model import NodeFault

@@ -4,8 +4,6 @@ Only listed names are allowed. The command line of User-Mode Linux also takes op
 (``ubd``, ``hostfs``, ``con``, ``initrd``), and others run commands as root on the node (``init``, ``systemd.run``).
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from fnmatch import fnmatchcase

@@ -3,8 +3,6 @@
 Droplet, firewall, key and tag share the name ``nlab-<node id>-x<Unix seconds>``. The lab never deletes other resources.
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 from datetime import UTC, datetime

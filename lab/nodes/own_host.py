@@ -1,7 +1,5 @@
 """The provider for a user's own host. The host should be disposable: cleanup removes only a fixed list of paths."""
 
-from __future__ import annotations
-
 import math
 import shutil
 import socket

@@ -1,7 +1,5 @@
 """Drop a node's page cache, whose active part the kubelet counts as used memory (kubernetes/kubernetes#43916)."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 

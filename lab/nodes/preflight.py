@@ -1,7 +1,5 @@
 """Preflight checks, which `lab doctor` prints and every command that needs a node enforces."""
 
-from __future__ import annotations
-
 import platform
 import sys
 from collections.abc import Iterable

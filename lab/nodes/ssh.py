@@ -3,8 +3,6 @@
 paramiko and cryptography are imported lazily, because `lab run --help` imports the providers.
 """
 
-from __future__ import annotations
-
 import contextlib
 import io
 import logging
@@ -193,7 +191,7 @@ def _connect_client(
         address.host_key_alias or address.host,
         22 if address.host_key_alias else address.port,
         address.user,
-        key_filename=keys,  # type: ignore[arg-type]  # The stubs lack the documented list.
+        key_filename=keys,
         # Nodes with a pinned host key are the lab's own, and accept only its key.
         allow_agent=address.known_hosts is None,
         look_for_keys=address.identity is None,
@@ -390,7 +388,7 @@ class SshHost:
                 # The trailing command stops the login shell from using exec, so it reports a signal as an exit status.
                 channel.exec_command(f"{shlex.join(argv)}; exit $?")
                 status, out, err = _exchange(channel, command.encode_stdin(), on_sent)
-            except (paramiko.SSHException, OSError, EOFError):
+            except paramiko.SSHException, OSError, EOFError:
                 status = -1
         if status >= 0:
             return status, out, err

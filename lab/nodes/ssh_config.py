@@ -4,8 +4,6 @@ It reads HostName, Port, User, IdentityFile, UserKnownHostsFile and HostKeyAlias
 line takes precedence. ``StrictHostKeyChecking no`` is honoured only for loopback addresses.
 """
 
-from __future__ import annotations
-
 import getpass
 import re
 import shutil

@@ -1,7 +1,5 @@
 """Follow the output of a command on a node without blocking."""
 
-from __future__ import annotations
-
 import logging
 import shlex
 import threading
@@ -59,7 +57,7 @@ class Stream:
         channel = self._host.open_channel(is_optional=is_optional)
         try:
             channel.exec_command(self._command)
-        except (paramiko.SSHException, OSError, EOFError):
+        except paramiko.SSHException, OSError, EOFError:
             # The next read restarts it, as after any other loss.
             _close(channel)
         return channel

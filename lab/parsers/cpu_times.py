@@ -1,7 +1,5 @@
 """The ``cpu`` line of /proc/stat, of a node or of this machine."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 TICKS = 100

@@ -1,7 +1,5 @@
 """Recognize the failures of a pod that the kernel of a local node can cause, and another node might not."""
 
-from __future__ import annotations
-
 import re
 import signal
 from collections.abc import Iterable

@@ -1,7 +1,5 @@
 """Decode the Events of the API server once into typed records."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterable, Mapping

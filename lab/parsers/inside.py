@@ -1,7 +1,5 @@
 """What containers see: ``resourceFieldRef`` variables, memory-backed volumes and the result of a write."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass

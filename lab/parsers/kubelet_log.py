@@ -1,7 +1,5 @@
 """Parse the eviction manager's events and those of container lifecycles from ``journalctl -o short-unix`` output."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Parse the JSON Lines output of node scripts, which begins with a "start" record and finishes with an "end" record."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable
 from typing import Any

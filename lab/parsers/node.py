@@ -1,7 +1,5 @@
 """Combine the API server's pod list, the node's cgroup files and the expected values into one snapshot."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence

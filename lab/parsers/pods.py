@@ -1,7 +1,5 @@
 """Parse kubectl's JSON pod lists into typed records."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass

@@ -10,15 +10,13 @@ notes the path of a value, and ``str`` finds its line:
 ''
 """
 
-from __future__ import annotations
-
 import functools
 import json
 import re
 from dataclasses import dataclass, field
-from typing import Any, TypeAlias
+from typing import Any
 
-JsonPath: TypeAlias = tuple[str | int, ...]
+type JsonPath = tuple[str | int, ...]
 _DECODER = json.JSONDecoder()
 _SEPARATORS = re.compile(r"[\s,:]*")
 
@@ -89,5 +87,5 @@ class JsonField:
         return f"{self.file.name}:{self.file.find_line(self.path)}"
 
 
-RawLine: TypeAlias = str | JsonField
+type RawLine = str | JsonField
 """Its ``str`` is a file and a line, such as ``cgroups.jsonl:12``. It is empty if there is none."""

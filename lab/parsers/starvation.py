@@ -15,8 +15,6 @@ throttles is not starved.
 While a node is confined to one core, its virtual CPUs wait for each other. Only other work on that core can starve it.
 """
 
-from __future__ import annotations
-
 import bisect
 import enum
 import itertools

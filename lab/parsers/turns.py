@@ -1,7 +1,5 @@
 """Combine the snapshots of pods that ran on one node in turns."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Find what the kubelet and the scheduler said about pods in trouble, in the raw output of any stage."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """What the harness calls: see :mod:`lab.runner.preparation`."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from pathlib import Path

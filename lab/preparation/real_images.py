@@ -1,7 +1,5 @@
 """What the stages share that run pods with their own images: validation, and keeping Secrets out of results."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 from lab.core.model import UsageError

@@ -6,8 +6,6 @@ again, and both values differ as before. That confirms the first, which is a set
 race in the kubelet, and one of the further repetitions shows that. It is then only counted.
 """
 
-from __future__ import annotations
-
 import math
 import os
 from collections import Counter

@@ -1,7 +1,5 @@
 """The whole check: the survey, the other experiments, their repetitions, and the closing tables."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from lab.core import model

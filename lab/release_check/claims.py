@@ -1,7 +1,5 @@
 """Put each claim of a job beside its verdict on the newest earlier release."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 

@@ -1,7 +1,5 @@
 """Print the closing tables, and what they leave out."""
 
-from __future__ import annotations
-
 import os
 import shlex
 from collections.abc import Mapping, Sequence

@@ -1,7 +1,5 @@
 """Decide what each experiment still has to measure on a version, or why it cannot run there."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from enum import Enum

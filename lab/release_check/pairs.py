@@ -1,7 +1,5 @@
 """Pair each job with the same experiment on an earlier version, whose values are its baseline."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass, replace
 from itertools import pairwise

@@ -12,8 +12,6 @@ same two values. A race can decide any other value, so it is measured five times
 never overlap. The repetitions are stored in ``build/experiments/repetitions/``, and decide no claim.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from pathlib import Path
 
@@ -61,7 +59,7 @@ class Rounds:
         for number in range(1, changes.MEASUREMENTS):
             repetitions = [changes.plan_repetition(part, number) for part in findings]
             self._repeat([pair for pair in repetitions if pair], number)
-            findings = list(map(changes.confirm, findings, repetitions))
+            findings = list(map(changes.confirm, findings, repetitions, strict=True))
         return findings
 
     def _repeat(self, pairs: Sequence[Pair], number: int) -> None:

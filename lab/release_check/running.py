@@ -1,7 +1,5 @@
 """Run jobs as processes of `lab run`, as many at a time as have cores of their own."""
 
-from __future__ import annotations
-
 import signal
 import subprocess
 import sys

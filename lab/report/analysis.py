@@ -1,7 +1,5 @@
 """The conclusions from one environment's results, shared by the summary, the HTML report and the terminal."""
 
-from __future__ import annotations
-
 import re
 import textwrap
 from collections import Counter

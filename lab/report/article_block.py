@@ -6,8 +6,6 @@ Guaranteed on 1.34, but that says nothing about an empty block.
 The manifest decides, and not the stored Pod: the API server can drop the block, and a quota can refuse the pod.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from lab.core.formatting import join_with_and

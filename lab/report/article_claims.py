@@ -1,7 +1,5 @@
 """What the reports add for the claims of the bundled experiment, which reproduces the article."""
 
-from __future__ import annotations
-
 import tomllib
 from collections.abc import Sequence
 from dataclasses import dataclass

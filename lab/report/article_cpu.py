@@ -4,8 +4,6 @@ Their headlines compare a pod that has an empty ``resources: {}`` with the same 
 requests 100m instead of 500m, for example, the measured ratio no longer says that.
 """
 
-from __future__ import annotations
-
 from lab.claims.language import Claim
 from lab.manifest.workloads import get_mapping, list_containers
 from lab.report import article_claims as article

@@ -5,8 +5,6 @@ bundled CLAIM.md compares the order with a fixed list, and so would call the pod
 that file, so its expressions are recognised here, whatever the id and the label of their claim.
 """
 
-from __future__ import annotations
-
 import ast
 from collections.abc import Sequence
 

@@ -1,7 +1,5 @@
 """The article's values from ``results/published.toml``, and which of the lab's results they may stand beside."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from functools import cache
 from typing import Any

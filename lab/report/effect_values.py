@@ -1,7 +1,5 @@
 """Read the effect of a claim in a stored attempt."""
 
-from __future__ import annotations
-
 from lab.claims import effects
 from lab.claims.effects import EffectValue
 from lab.claims.language import NOT_MEASURED, Claim

@@ -4,8 +4,6 @@ The sentences are about one attempt, preferably one with the article's bug. Each
 support it. They call a pod as the table below them does.
 """
 
-from __future__ import annotations
-
 import itertools
 import statistics
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Export the measured values as a table with one row per value."""
 
-from __future__ import annotations
-
 import re
 
 import pandas as pd

@@ -1,7 +1,5 @@
 """Measured values as pandas data frames, which the page and the export share."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import fields
 

@@ -1,7 +1,5 @@
 """Render verdicts as JUnit XML."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """The line about each further kind of node, with which an opening is true of all of the user's results."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from lab.core.model import Verdict

@@ -4,8 +4,6 @@ Every figure comes from the raw output of the attempts in the stage's table. The
 say 2Gi even if the user has set another eviction threshold. Figures that differ between repetitions become a range.
 """
 
-from __future__ import annotations
-
 import json
 import statistics
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -124,7 +122,7 @@ def _read_thresholds(raw: Raw) -> str:
     """Return the thresholds for ``memory.available`` as the kubelet reported them, such as ``2Gi (`evictionHard`)``."""
     try:
         config = json.loads(raw["configz.json"])["kubeletconfig"]
-    except (KeyError, ValueError):
+    except KeyError, ValueError:
         return "not recorded"
     texts = []
     for setting in ("evictionHard", "evictionSoft"):

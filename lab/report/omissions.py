@@ -1,17 +1,15 @@
 """Word what the tables of a grid do not show: gaps, trials, other stages, and results that cannot be mixed."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 
 from lab.core.formatting import count, group_pairs, wrap
 from lab.core.model import Cell, Verdict
 from lab.report.reruns import advise_reruns, plan_missing, read_sampling
-from lab.results.choice import Candidate, Stored, format_attempt, get_facts, get_position, rank
+from lab.results.choice import Candidate, format_attempt, get_facts, get_position, rank
 from lab.results.edits import name_edits
 from lab.results.grid import ResultGrid
 from lab.results.standing import State
-from lab.results.store import QUICK_RUN
+from lab.results.store import QUICK_RUN, Attempt
 from lab.results.tables import name_kind
 from lab.stages import by_name
 
@@ -31,20 +29,20 @@ def describe_stages(lead: str, places: Iterable[tuple[Cell, str]]) -> list[str]:
     return [f"{lead} {', '.join(labels)}: {stages}." for stages, labels in by_stages.items()]
 
 
-def describe_gaps(grid: ResultGrid[Stored]) -> list[str]:
+def describe_gaps[Stored: Attempt](grid: ResultGrid[Stored]) -> list[str]:
     """Name the stages that the user has measured on no kind of node."""
     gaps = [(standing.cell, standing.stage) for standing in grid.standings if standing.state is State.MISSING]
     return describe_stages("Not measured on", gaps)
 
 
-def suggest_missing(grid: ResultGrid[Stored]) -> list[str]:
+def suggest_missing[Stored: Attempt](grid: ResultGrid[Stored]) -> list[str]:
     """Return the sentences of a report about the gaps, and about the command for all that needs a run."""
     reruns = plan_missing(grid)
     advice = [f"To measure what is missing, {advise_reruns(reruns, missing=True)}"] if reruns else []
     return describe_gaps(grid) + advice
 
 
-def describe_omissions(grid: ResultGrid[Stored]) -> list[str]:
+def describe_omissions[Stored: Attempt](grid: ResultGrid[Stored]) -> list[str]:
     """Return sentences about the attempts that no table shows because of their inputs or their stages."""
     texts = [*_describe_trials(grid), _describe_undone(grid)]
     if stages := grid.removed_stages:
@@ -55,7 +53,7 @@ def describe_omissions(grid: ResultGrid[Stored]) -> list[str]:
     return [text for text in texts if text]
 
 
-def _describe_trials(grid: ResultGrid[Stored]) -> list[str]:
+def _describe_trials[Stored: Attempt](grid: ResultGrid[Stored]) -> list[str]:
     trials = sorted(grid.trials, key=get_position)
     lines = []
     for sampling, attempts in group_pairs((tuple(read_sampling(trial).items()), trial) for trial in trials).items():
@@ -68,7 +66,7 @@ def _describe_trials(grid: ResultGrid[Stored]) -> list[str]:
     return lines
 
 
-def _describe_undone(grid: ResultGrid[Stored]) -> str:
+def _describe_undone[Stored: Attempt](grid: ResultGrid[Stored]) -> str:
     newer = []
     for winner in grid.winners:
         later = [other for other in grid.candidates[winner.key] if rank(other.attempt) < rank(winner.attempt)]
@@ -80,7 +78,7 @@ def _describe_undone(grid: ResultGrid[Stored]) -> str:
     return f"Earlier results of {stages} fit today's files, so they replace {attempts} with other inputs."
 
 
-def describe_set_aside(grid: ResultGrid[Stored]) -> list[str]:
+def describe_set_aside[Stored: Attempt](grid: ResultGrid[Stored]) -> list[str]:
     """Return a sentence about the attempts of the reference that do not fit the user's inputs, if there are any."""
     if not grid.set_aside:
         return []
@@ -90,14 +88,14 @@ def describe_set_aside(grid: ResultGrid[Stored]) -> list[str]:
     return [f"Not shown: {count(len(attempts), 'attempt')} of the reference with other inputs ({edits})."]
 
 
-def describe_mixed(grid: ResultGrid[Stored]) -> list[str]:
+def describe_mixed[Stored: Attempt](grid: ResultGrid[Stored]) -> list[str]:
     """Return the refusal to mix, with a sentence for each kind of node. It is empty if nothing is mixed."""
     by_kind = group_pairs((get_facts(table[0].attempt), table) for table in grid.mixed)
     details = [format_detail(_describe_tables(tables, grid)) for tables in by_kind.values()]
     return ["results of different inputs cannot share a table", *details] if details else []
 
 
-def _describe_tables(tables: Sequence[Sequence[Candidate[Stored]]], grid: ResultGrid[Stored]) -> str:
+def _describe_tables[Stored: Attempt](tables: Sequence[Sequence[Candidate[Stored]]], grid: ResultGrid[Stored]) -> str:
     inputs = [name for table in tables for other in table for name in table[0].compare(other)]
     attempts = sorted((candidate.attempt for table in tables for candidate in table), key=get_position)
     versions = ", ".join(dict.fromkeys(attempt.cell.label for attempt in attempts))
@@ -106,12 +104,12 @@ def _describe_tables(tables: Sequence[Sequence[Candidate[Stored]]], grid: Result
     return f"{stages} of {versions} on {kind} differ in {name_edits(inputs, attempts, grid.experiment)}"
 
 
-def sort_for_display(attempts: Iterable[Stored]) -> list[Stored]:
+def sort_for_display[Stored: Attempt](attempts: Iterable[Stored]) -> list[Stored]:
     """Sort attempts by cell and stage, the oldest first."""
     return sorted(attempts, key=lambda attempt: (get_position(attempt), attempt.started_unix, attempt.number))
 
 
-def group_invalid(grid: ResultGrid[Stored]) -> dict[str, list[str]]:
+def group_invalid[Stored: Attempt](grid: ResultGrid[Stored]) -> dict[str, list[str]]:
     """Return the names of the attempts that do not count, by reason."""
     attempts = sort_for_display(grid.invalid)
     return group_pairs(
@@ -119,6 +117,6 @@ def group_invalid(grid: ResultGrid[Stored]) -> dict[str, list[str]]:
     )
 
 
-def list_excluded_names(grid: ResultGrid[Stored]) -> list[str]:
+def list_excluded_names[Stored: Attempt](grid: ResultGrid[Stored]) -> list[str]:
     """Return the names of the replaced and the invalid attempts."""
     return [format_attempt(attempt) for attempt in (*grid.replaced, *grid.invalid)]

@@ -1,7 +1,5 @@
 """The sentence that opens the end of a run, the summary and the page."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from itertools import product

@@ -1,7 +1,5 @@
 """Read a TOML file of published values, such as ``results/published.toml``."""
 
-from __future__ import annotations
-
 import tomllib
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Build the `lab run` commands that measure entries of the grid, for the reports and the terminal."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
@@ -11,7 +9,7 @@ from lab.core.formatting import group_pairs
 from lab.core.model import Cell
 from lab.core.run_arguments import list_arguments
 from lab.nodes import PROVIDERS, find_provider
-from lab.results.choice import Stored, get_choice_key, get_facts, get_sort_key, rank
+from lab.results.choice import get_choice_key, get_facts, get_sort_key, rank
 from lab.results.grid import ResultGrid
 from lab.results.identity.compare import FLAG_BY_INPUT
 from lab.results.identity.stored import has_upgrade_path
@@ -66,7 +64,7 @@ def can_repeat(attempt: Attempt) -> bool:
     return attempt.environment.must_agree.get("provider") in PROVIDERS and not has_upgrade_path(attempt)
 
 
-def plan_missing(grid: ResultGrid[Stored]) -> list[Rerun]:
+def plan_missing[Stored: Attempt](grid: ResultGrid[Stored]) -> list[Rerun]:
     """Return the runs with ``--missing`` that end a refusal, or else those that leave nothing to measure.
 
     They name all outdated cells of a stage's table, because new results cannot stand beside those.
@@ -101,7 +99,7 @@ def plan_reruns(attempts: Iterable[Attempt]) -> list[Rerun]:
     return _merge([_plan_stage(table) for table in tables.values()], fills_gaps=False)
 
 
-def plan_return(grid: ResultGrid[Stored], attempts: Sequence[Attempt]) -> list[Rerun]:
+def plan_return[Stored: Attempt](grid: ResultGrid[Stored], attempts: Sequence[Attempt]) -> list[Rerun]:
     """Return the runs after which the flags of those attempts that a trial has displaced are in the tables again."""
     displaced = {trial.path for trial in grid.trials}
     reruns = []

@@ -1,7 +1,5 @@
 """Name cells in words, such as ``1.34 to 1.36`` and ``1.37, fix off``."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 
 from lab.core.formatting import group_pairs, join_with_and

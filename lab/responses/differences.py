@@ -1,7 +1,5 @@
 """List the differences between the answers of two attempts, with what each one does to a pod."""
 
-from __future__ import annotations
-
 import enum
 from collections.abc import Container, Iterator, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Read what the API server and the kubelet returned from the raw output of any stage."""
 
-from __future__ import annotations
-
 import enum
 import json
 import re

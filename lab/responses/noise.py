@@ -4,8 +4,6 @@ Noise is removed from the status and the metadata of an object. The rest is what
 for the random names that the API server writes into it.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from typing import Any

@@ -1,7 +1,5 @@
 """What the status of a pod says has become of it."""
 
-from __future__ import annotations
-
 import enum
 from typing import NamedTuple
 

@@ -8,8 +8,6 @@ containers[app].resources.limits | containers[].resources.limits | absent | {cpu
 priority | priority | 0 | absent
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Sequence
 from typing import Any, NamedTuple
@@ -19,7 +17,7 @@ from lab.manifest.read import KeyPath
 from lab.rules.quantities import parse_quantity
 
 ABSENT = "absent"
-MISSING = object()
+MISSING = sentinel("MISSING")
 _NAMES = ("name", "mountPath")
 """The fields that name an item of a list. A user chooses their values."""
 _KINDS = ("type", "key")

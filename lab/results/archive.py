@@ -4,8 +4,6 @@ The experiments in ``experiments/`` ship their results in this form, and `tar -x
 an archive in memory, so it needs no cache and writes nothing. Only ``scripts/pack.py`` writes archives.
 """
 
-from __future__ import annotations
-
 import io
 from collections.abc import Mapping
 from functools import lru_cache
@@ -25,7 +23,7 @@ def read_files(archive: Path) -> Files:
     """
     try:
         return _unpack(archive.read_bytes())
-    except (FileNotFoundError, NotADirectoryError):
+    except FileNotFoundError, NotADirectoryError:
         return {}
     except (OSError, ValueError) as error:
         raise ResultsError(f"{archive} cannot be read ({error}). Restore it from Git") from error

@@ -1,7 +1,5 @@
 """A results store with a cache, for commands that read it repeatedly while other processes add measurements."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from lab.claims.history import ClaimFile

@@ -10,14 +10,11 @@ For example, a user measures ``cpu`` on two versions with ``--reps 3``, and then
 By the second criterion, the table keeps both attempts with ``--reps 3``.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import cached_property
 from itertools import chain
-from typing import Generic, TypeVar
 
 from lab.core.model import Cell
 from lab.core.version import Version
@@ -29,11 +26,10 @@ from lab.results.store import Attempt
 CLOCK_TOLERANCE_S = 60
 
 Facts = tuple[tuple[str, str], ...]
-Stored = TypeVar("Stored", bound=Attempt)
 
 
 @dataclass(frozen=True, eq=False)
-class Candidate(Generic[Stored]):
+class Candidate[Stored: Attempt]:
     """A stored measurement that a report could show, and how it differs from the experiment's current files."""
 
     attempt: Stored
@@ -74,7 +70,7 @@ class Candidate(Generic[Stored]):
         return compare(self.identity, other.identity).inputs
 
 
-def choose(cells: Sequence[Sequence[Candidate[Stored]]]) -> tuple[list[Candidate[Stored]], bool]:
+def choose[Stored: Attempt](cells: Sequence[Sequence[Candidate[Stored]]]) -> tuple[list[Candidate[Stored]], bool]:
     """Pick which of the user's measurements to show in each column of a stage's table.
 
     ``cells`` has a list of candidates for each column (a Kubernetes version with feature gates), sorted by
@@ -93,7 +89,7 @@ def choose(cells: Sequence[Sequence[Candidate[Stored]]]) -> tuple[list[Candidate
     return [samples[0] for samples in fitting], bool(cells)
 
 
-def list_samples(ranked: Sequence[Candidate[Stored]]) -> list[Candidate[Stored]]:
+def list_samples[Stored: Attempt](ranked: Sequence[Candidate[Stored]]) -> list[Candidate[Stored]]:
     """Return the user's newest measurement for each combination of ``--reps`` and ``--order`` that the user has run.
 
     For example, the user ran ``--reps 3`` on Monday and Tuesday, and ``--reps 1`` on Wednesday. The result has the
@@ -106,7 +102,9 @@ def list_samples(ranked: Sequence[Candidate[Stored]]) -> list[Candidate[Stored]]
     return _list_with_same_files(next(fitting, ranked[0]), ranked)
 
 
-def _list_with_same_files(head: Candidate[Stored], ranked: Sequence[Candidate[Stored]]) -> list[Candidate[Stored]]:
+def _list_with_same_files[Stored: Attempt](
+    head: Candidate[Stored], ranked: Sequence[Candidate[Stored]]
+) -> list[Candidate[Stored]]:
     by_flags: dict[object, Candidate[Stored]] = {}
     for candidate in ranked[ranked.index(head) :]:
         if candidate.attempt.is_reference or candidate.flags in by_flags:
@@ -116,7 +114,7 @@ def _list_with_same_files(head: Candidate[Stored], ranked: Sequence[Candidate[St
     return list(by_flags.values())
 
 
-def _find_shared_flags(cells: Sequence[Sequence[Candidate[Stored]]]) -> list[Candidate[Stored]]:
+def _find_shared_flags[Stored: Attempt](cells: Sequence[Sequence[Candidate[Stored]]]) -> list[Candidate[Stored]]:
     """Pick one measurement for each Kubernetes version, so that all were made with identical manifests and flags.
 
     ``cells`` has a list of candidates for each version. If several selections are possible, return the one that

@@ -8,8 +8,6 @@ Code that shows two measurements side by side also prints the texts that :func:`
 * ``disturbances``: ``cpu on v1.37.1+k3s1: CPU steal time was 15%, ...``
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, fields, replace
 

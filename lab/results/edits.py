@@ -1,7 +1,5 @@
 """Translate the names of changed inputs, such as ``manifest/web``, into the files and flags that the user edited."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Collection, Iterable
 

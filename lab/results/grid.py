@@ -14,12 +14,10 @@ droplet   v1.37.1  CURRENT  ELSEWHERE
 Only the MISSING entry needs a run. ELSEWHERE means that another node type covers that stage and version.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
-from typing import Generic, cast
+from typing import cast
 
 from lab.core.formatting import group_pairs
 from lab.core.model import Cell
@@ -27,7 +25,6 @@ from lab.experiment.model import Experiment
 from lab.results.choice import (
     Candidate,
     Facts,
-    Stored,
     choose,
     get_choice_key,
     get_facts,
@@ -39,12 +36,13 @@ from lab.results.identity.compare import Identity, compare
 from lab.results.identity.stored import has_upgrade_path
 from lab.results.reading import Reading
 from lab.results.standing import Standing, State, assess
+from lab.results.store import Attempt
 from lab.results.tables import Group, form_groups, get_question
 from lab.stages import by_name, list_default_names
 
 
 @dataclass(frozen=True, kw_only=True)
-class ResultGrid(Generic[Stored]):
+class ResultGrid[Stored: Attempt]:
     """All stored measurements, arranged by node type, Kubernetes version with feature gates, and stage.
 
     Each measurement is in one of these lists:
@@ -222,7 +220,7 @@ class ResultGrid(Generic[Stored]):
         return next((other for other in earlier if not other.is_reference), None)
 
 
-def build_grid(
+def build_grid[Stored: Attempt](
     attempts: Iterable[Stored],
     experiment: Experiment,
     claimed: Sequence[str] = (),
@@ -282,7 +280,9 @@ def _list_stages(experiment: Experiment, claimed: Sequence[str]) -> list[str] | 
     return [name for name in by_name if name in names]
 
 
-def _list_other_inputs(reference: Candidate[Stored], winners: Sequence[Candidate[Stored]]) -> tuple[str, ...]:
+def _list_other_inputs[Stored: Attempt](
+    reference: Candidate[Stored], winners: Sequence[Candidate[Stored]]
+) -> tuple[str, ...]:
     """Return the reasons not to show ``reference``, a result that ships with the lab, beside the other results.
 
     Each reason is the name of an input that differs, such as ``manifest/web`` after the user has edited that manifest.

@@ -3,8 +3,6 @@
 :func:`plan_import` writes nothing, so a caller can still cancel before :func:`store_offers` copies the attempts.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 from functools import partial

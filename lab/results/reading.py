@@ -3,8 +3,6 @@
 Parsed values and verdicts are never stored, so a fix in a parser also applies to existing results.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, fields
 from functools import partial
@@ -175,7 +173,7 @@ def read(attempt: Attempt, claims: history.ClaimFile, experiment: Experiment | N
         if caveat.rule in raw and caveat.name in claims.text:
             without_rule = {name: text for name, text in raw.items() if name != caveat.rule}
             current = judge(stage, attempt.cell, without_rule, claims.claims, later, written)
-            judgements = tuple(map(caveat.apply, judgements, judged.judgements, current.judgements))
+            judgements = tuple(map(caveat.apply, judgements, judged.judgements, current.judgements, strict=True))
     is_doubt_ended = False
     if experiment and judged.stand_ins and any(judgement.decided for judgement in judgements):
         is_doubt_ended = has_ended_doubt(attempt.stage, judgements, judged.stand_ins, experiment)

@@ -1,7 +1,5 @@
 """What a reader needs to repeat a measurement, and its stamp has only as a hash: loads, placement and node settings."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from msgspec import Struct, convert, to_builtins

@@ -1,7 +1,5 @@
 """Read details of a stored measurement from its raw files, such as the kubelet's configuration."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

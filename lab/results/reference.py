@@ -3,8 +3,6 @@
 A measurement belongs to the reference if ``shipped_runs.txt`` lists its run ID. Its folder does not matter.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from functools import cache
@@ -34,7 +32,7 @@ def is_damaged_reference(path: Path, read_stamp: Callable[[], bytes]) -> bool:
     """
     try:
         return is_reference(json.loads(read_stamp()))
-    except (OSError, KeyError, TypeError, ValueError):
+    except OSError, KeyError, TypeError, ValueError:
         return is_in_folder(path)
 
 

@@ -1,7 +1,5 @@
 """Relate the stand-ins of a stored measurement to the experiment's current files."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 

@@ -4,8 +4,6 @@ For example, a user measures ``class`` and ``cpu``, interrupts ``eviction``, and
 ``class`` is CURRENT, ``cpu`` is CHANGED and ``eviction`` is MISSING. If the user undoes the edit, ``cpu`` is CURRENT.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from enum import StrEnum
 

@@ -16,8 +16,6 @@ An attempt consists of the files listed in ``SHA256SUMS``. Values and verdicts a
 read.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import os

@@ -4,8 +4,6 @@ A table never mixes measurements with different inputs, such as a manifest befor
 the user's measurements with those that ship with the lab. Reports draw their conclusions from one group at a time.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property

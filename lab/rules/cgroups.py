@@ -4,8 +4,6 @@ Two formulas convert CPU shares to ``cpu.weight``. The kubelet uses the linear o
 containers, runc uses the linear one before 1.3.2 and the log-quadratic one since.
 """
 
-from __future__ import annotations
-
 import enum
 import math
 import re

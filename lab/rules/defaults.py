@@ -8,8 +8,6 @@
 A LimitRange therefore affects pod-level resources only since 1.37. An empty ``spec.resources`` is never defaulted.
 """
 
-from __future__ import annotations
-
 import enum
 import functools
 import math

@@ -1,7 +1,5 @@
 """The cgroup values that the kubelet and the container runtime are expected to set for a pod."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """Compute cgroup values and effective requests from defaulted resources, as the kubelets of 1.36 to 1.38 do."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping
 from fractions import Fraction

@@ -10,8 +10,6 @@ server (``pkg/apis/core/helper/qos``) and for the kubelet and quota (``pkg/apis/
 * A static pod has no status, so the kubelet computes its class, without LimitRange or registry defaults.
 """
 
-from __future__ import annotations
-
 import enum
 from collections.abc import Iterable, Mapping, Sequence
 from fractions import Fraction

@@ -1,7 +1,5 @@
 """Parse Kubernetes quantities into exact numbers, following ``k8s.io/apimachinery/pkg/api/resource/quantity.go``."""
 
-from __future__ import annotations
-
 import functools
 import math
 import re

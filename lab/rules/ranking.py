@@ -3,8 +3,6 @@
 A model returns a partial order: groups of pod names, first evicted first, unordered within a group.
 """
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass

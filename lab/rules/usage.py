@@ -1,7 +1,5 @@
 """Compute what a pod takes of a node and of a ResourceQuota."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from fractions import Fraction
 from typing import Any

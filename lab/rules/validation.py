@@ -1,7 +1,5 @@
 """Find the errors in the structure and the names of a pod (``pkg/apis/core/validation/validation.go``)."""
 
-from __future__ import annotations
-
 import functools
 import re
 from collections.abc import Iterator, Mapping

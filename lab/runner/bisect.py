@@ -1,7 +1,5 @@
 """The binary search of `lab bisect`: find the Kubernetes release in which a claim in CLAIM.md changes its verdict."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 from collections.abc import Callable, Sequence

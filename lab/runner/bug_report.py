@@ -1,7 +1,5 @@
 """Write what is known about a failure to one folder, without credentials, so that it can be shared."""
 
-from __future__ import annotations
-
 import platform
 import re
 import shlex

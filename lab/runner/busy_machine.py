@@ -1,7 +1,5 @@
 """Detect other processes that take CPU time from local nodes: before a run starts, and after a wait has timed out."""
 
-from __future__ import annotations
-
 import os
 import time
 

@@ -1,7 +1,5 @@
 """The state of one cell (a Kubernetes version with its feature gates) while its stages run on a node."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import asdict
 

@@ -3,8 +3,6 @@
 A cell is a Kubernetes version with its feature gates.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from lab.core.model import Cell, Gate, UsageError

@@ -10,8 +10,6 @@ The module also defines timer slack for the kubelet and containerd, which allows
 programs otherwise wake as often as every 20 µs, and each wake-up costs a system call.
 """
 
-from __future__ import annotations
-
 import logging
 import os
 import socket

@@ -1,7 +1,5 @@
 """The cores of this machine: measure their use, and divide them between local nodes."""
 
-from __future__ import annotations
-
 import math
 import os
 import time

@@ -1,7 +1,5 @@
 """Distribute a run over Dask workers: each task calls `lab run` for one Kubernetes version with its feature gates."""
 
-from __future__ import annotations
-
 import hashlib
 import io
 import json

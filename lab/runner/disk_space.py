@@ -1,7 +1,5 @@
 """Check that the local nodes of a run fit on the disk that holds the lab's cache folder."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Estimate how long a planned run will take, and what its rented nodes will cost."""
 
-from __future__ import annotations
-
 import platform
 from dataclasses import asdict, dataclass
 from decimal import Decimal

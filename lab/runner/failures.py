@@ -1,7 +1,5 @@
 """Describe an error that ended the measurement of one Kubernetes version, for the list of errors after a run."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 

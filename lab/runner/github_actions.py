@@ -1,7 +1,5 @@
 """Render the GitHub Actions workflow of `lab run --github`."""
 
-from __future__ import annotations
-
 import shlex
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """The ``Lab`` object, which bundles an experiment with the node provider, the installer and the results store."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The life of one node: boot, installation of Kubernetes, health check, stages, and then deletion or ``--keep``."""
 
-from __future__ import annotations
-
 import time
 import traceback
 from collections.abc import Callable, Iterator

@@ -1,7 +1,5 @@
 """Monitor a running stage from a background thread: record CPU load, and detect a frozen machine or a hung program."""
 
-from __future__ import annotations
-
 import itertools
 import logging
 from collections.abc import Callable, Iterator, Sequence

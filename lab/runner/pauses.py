@@ -3,8 +3,6 @@
 Such a pause invalidates the durations that the stage measures.
 """
 
-from __future__ import annotations
-
 import json
 import time
 from collections.abc import Sequence

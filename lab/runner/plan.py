@@ -1,7 +1,5 @@
 """The plan of a run: which Kubernetes versions and stages to measure, and with which options."""
 
-from __future__ import annotations
-
 import secrets
 import time
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """Build the missing Kubernetes binaries and the node image in parallel, before any node starts."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Sequence
 from contextlib import AbstractContextManager, nullcontext, suppress

@@ -3,8 +3,6 @@
 :mod:`lab.preparation` implements it. The pods of the bundled ``resources: {}`` experiment need none of this.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Protocol

@@ -3,8 +3,6 @@
 `lab run`, `lab try` and `lab bisect` all use this module.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 

@@ -4,8 +4,6 @@ In the ``cpu`` stage, each local node needs cores of its own. If this machine ha
 first. The ``cpu`` stage then runs on new nodes, with fewer nodes at a time.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Sequence
 from dataclasses import replace

@@ -5,8 +5,6 @@ connection, so it also runs after every step. If the kubelet then exits in step 
 as an experiment that has only those three.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable
 

@@ -1,7 +1,5 @@
 """Check a planned run before any node starts: reject what cannot work, and collect warnings for the user."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial

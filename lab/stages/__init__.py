@@ -3,8 +3,6 @@
 This package defines dry-run, class, kernel, quota, cpu and the eviction stages. ``lab.workload_stages`` has the others.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from importlib import import_module
 

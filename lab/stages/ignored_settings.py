@@ -3,8 +3,6 @@
 To find out whether a pod's setting has an effect, the pod's manifest is rendered with and without that setting.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """The kernel stage: compare the cgroup settings of pods with the formulas of the kubelet and the runtime."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import partial

@@ -1,7 +1,5 @@
 """The class stage: read each pod's QoS class from both its status and its cgroup path. Also read ``spec.resources``."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from functools import partial
 from typing import Any

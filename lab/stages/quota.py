@@ -6,8 +6,6 @@ The submitted pods name a nonexistent scheduler, so they never start.
 An admitted pod exists until the stage ends, so it counts against the quotas when later pods are submitted.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """Terminal output with secrets masked: data on standard output, progress and errors on standard error."""
 
-from __future__ import annotations
-
 import json
 import logging
 import sys

@@ -1,7 +1,5 @@
 """Print Markdown on the terminal."""
 
-from __future__ import annotations
-
 from typing import ClassVar
 
 from rich.console import Console, ConsoleOptions, RenderResult

@@ -1,7 +1,5 @@
 """Print a list of changes on the terminal."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from rich.text import Text

@@ -4,8 +4,6 @@ Cells and builds run in child processes. They send datagrams to one process that
 thread is shared across a fork. It redraws once a second, far below the load that invalidates a CPU window.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import socket
@@ -46,7 +44,7 @@ def write_stderr(text: str) -> None:
     try:
         sys.stderr.write(text)
         sys.stderr.flush()
-    except (OSError, ValueError):
+    except OSError, ValueError:
         # Otherwise the final flush fails too, and Python replaces the exit code with 120.
         with suppress(OSError, ValueError):
             os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stderr.fileno())

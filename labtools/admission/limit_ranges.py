@@ -1,7 +1,5 @@
 """Check the constraints of LimitRanges, following ``PodValidateLimitFunc`` of the LimitRanger admission plugin."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from fractions import Fraction
 from typing import Any, Literal, NamedTuple

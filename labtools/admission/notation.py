@@ -1,7 +1,5 @@
 """Format quantities and container names for messages and advice."""
 
-from __future__ import annotations
-
 import functools
 from collections.abc import Iterator, Mapping, Sequence
 from fractions import Fraction

@@ -1,7 +1,5 @@
 """Apply and validate pod overhead, following ``plugin/pkg/admission/runtimeclass/admission.go``."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from lab.manifest.workloads import Object

@@ -1,7 +1,5 @@
 """Find the reasons why an API server rejects a pod's resources (``pkg/apis/core/validation/validation.go``)."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any

@@ -1,7 +1,5 @@
 """The versions of Kubernetes that the rules were checked against."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 CHECKED_MINORS = (34, 35, 36, 37, 38)

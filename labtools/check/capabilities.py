@@ -4,8 +4,6 @@
 So helm must ask a server. This one repeats what the real server has answered, which may be reachable only over SSH.
 """
 
-from __future__ import annotations
-
 import copy
 import json
 import tempfile

@@ -1,7 +1,5 @@
 """The last lines of `lab check`: the gaps, the remedy, and the verdict with what it rests on."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 

@@ -1,7 +1,5 @@
 """Write the commands that the advice names. With other versions or gates, they could reverse the verdict."""
 
-from __future__ import annotations
-
 import shlex
 
 from labtools.check.verdict import CheckVerdict

@@ -1,7 +1,5 @@
 """How the answers change from each version to the next, as entries of the list that every comparison prints."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from itertools import pairwise

@@ -1,7 +1,5 @@
 """Choose the CustomResourceDefinitions that judge a custom resource."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Ask an API server which kinds it serves, and at which path."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 

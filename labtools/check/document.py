@@ -1,7 +1,5 @@
 """The JSON document of a verdict."""
 
-from __future__ import annotations
-
 from lab.core.model import JSON, Cell
 from lab.report.changes.effects import Change
 from lab.report.changes.entries import ChangeEntry

@@ -1,7 +1,5 @@
 """List the parts that were not judged."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 

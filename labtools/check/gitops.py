@@ -1,7 +1,5 @@
 """Name what Argo CD, Flux or k3s would deploy beyond the objects of the input. The lab imitates none of them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 

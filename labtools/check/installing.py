@@ -4,8 +4,6 @@ Each distinct scope gets a namespace of the lab. So two overlays can give one na
 namespaces of the input stay free for the pods of `lab try`. Nothing that is created calls an address.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress

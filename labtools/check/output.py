@@ -1,7 +1,5 @@
 """Print a verdict: what changes, what was not judged, and last whether the check passes."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence

@@ -1,7 +1,5 @@
 """Find the same part in what each version was asked. A chart can render other objects for each."""
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Mapping, Sequence
 
 from lab.core.formatting import group_pairs

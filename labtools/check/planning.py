@@ -1,7 +1,5 @@
 """Decide what one API server is asked."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 

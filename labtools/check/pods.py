@@ -1,7 +1,5 @@
 """Derive the pod of each workload, so that the API server can admit it and give it a class."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from dataclasses import fields, replace

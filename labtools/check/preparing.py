@@ -1,7 +1,5 @@
 """What the lab sends for an object, and what it assumes that the cluster has."""
 
-from __future__ import annotations
-
 import ipaddress
 import json
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Render the charts of an input for one cluster, and decide which failures of helm leave objects unjudged."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import pairwise
 

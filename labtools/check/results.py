@@ -1,7 +1,5 @@
 """One result for each object and pod of the input. The text, the JSON and the exit code are functions of these."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace

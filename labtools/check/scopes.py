@@ -1,7 +1,5 @@
 """Find the LimitRanges, Pod Security labels and classes under which an object is admitted."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """Keep the body of a Secret out of all that is printed or stored. A wrong indentation can put it anywhere."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """What one API server has answered about one object, and the line of JSON that stores it."""
 
-from __future__ import annotations
-
 import enum
 import json
 from collections.abc import Mapping

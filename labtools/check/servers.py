@@ -1,7 +1,5 @@
 """Get the answers of each version from an API server that runs alone on this machine."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor

@@ -1,7 +1,5 @@
 """Find what was rendered or admitted differently from a deployment, although it has a verdict."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from labtools.check.planning import Questions

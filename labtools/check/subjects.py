@@ -1,7 +1,5 @@
 """Name a part in a list of changes, with the file to edit."""
 
-from __future__ import annotations
-
 import os
 import re
 import shlex

@@ -1,7 +1,5 @@
 """Submit objects to one API server as dry runs, and keep its answers."""
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Mapping, Sequence
 from dataclasses import replace
 from http import HTTPStatus

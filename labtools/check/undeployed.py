@@ -1,7 +1,5 @@
 """Leave out the invalid objects that nobody may deploy: those of incomplete defaults, and of a wrong guess."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from http import HTTPStatus
 

@@ -1,7 +1,5 @@
 """Decide whether the check passes, and how much of the input that covers."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass

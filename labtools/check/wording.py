@@ -1,7 +1,5 @@
 """The words for each reason why a part was not judged."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from labtools.unjudged.gaps import Gap

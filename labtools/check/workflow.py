@@ -1,7 +1,5 @@
 """The steps of `lab check`."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import partial
 

@@ -1,7 +1,5 @@
 """The client for the user's cluster. It runs the user's kubectl, which handles authentication."""
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

@@ -1,7 +1,5 @@
 """Parse the kubelet's ``/stats/summary`` and ``/metrics/cadvisor``."""
 
-from __future__ import annotations
-
 import json
 import math
 import re
@@ -42,7 +40,7 @@ def parse_working_sets(text: str) -> dict[str, dict[str, int]]:
     try:
         pods = json.loads(text)["pods"] or ()
         return {pod["podRef"]["uid"]: _read_working_sets(pod) for pod in pods}
-    except (ValueError, LookupError, TypeError, AttributeError, OverflowError):
+    except ValueError, LookupError, TypeError, AttributeError, OverflowError:
         raise ParseError("unexpected response from /stats/summary", text) from None
 
 

@@ -1,7 +1,5 @@
 """`lab check`: have the API servers of two versions judge the user's manifests."""
 
-from __future__ import annotations
-
 import platform
 import sys
 from collections.abc import Sequence

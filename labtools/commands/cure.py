@@ -1,7 +1,5 @@
 """`lab cure`: print a mitigation for the wrong QoS class."""
 
-from __future__ import annotations
-
 from typing import Annotated, Literal
 
 import typer

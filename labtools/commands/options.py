@@ -1,7 +1,5 @@
 """The options with which `lab check`, `lab try`, `lab why` and `lab scan` select their input."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Annotated
 
 import typer

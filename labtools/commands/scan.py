@@ -1,7 +1,5 @@
 """`lab scan` and the kubectl plugin: find pods that get the wrong QoS class."""
 
-from __future__ import annotations
-
 import gc
 import json
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """`lab try`: judge the user's objects and run their pods on real nodes, or dry-run them on the user's cluster."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated

@@ -1,7 +1,5 @@
 """`lab why`: explain the QoS class and cgroup settings of pods, without a node."""
 
-from __future__ import annotations
-
 import gc
 import sys
 from collections.abc import Mapping, Sequence

@@ -1,7 +1,5 @@
 """`lab why --live POD`: print what a pod has on its node."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from lab.core.formatting import count, format_gib, format_mib

@@ -1,7 +1,5 @@
 """Run the user's helm and kubectl in parallel, with limits on time and output, and leave no process behind."""
 
-from __future__ import annotations
-
 import enum
 import errno
 import os

@@ -7,8 +7,6 @@ in the input::
     at '/password': 's3cret' does not match pattern    ->    at '/password': … does not match pattern (values hidden)
 """
 
-from __future__ import annotations
-
 import base64
 import posixpath
 import re

@@ -4,8 +4,6 @@ The names are those of ``pkg/apis/application/v1alpha1`` in argoproj/argo-cd, an
 fluxcd/kustomize-controller and fluxcd/source-controller. A key that only leaves objects out is neutral.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Find the name and the namespace under which Flux or k3s installs a Helm release."""
 
-from __future__ import annotations
-
 import shlex
 
 from lab.manifest.workloads import Object, get_mapping, get_namespace

@@ -5,8 +5,6 @@ a remote of the input's clone. Its revision is not compared, its target namespac
 a patch of one Flux Kustomization is not followed into the directory of another.
 """
 
-from __future__ import annotations
-
 import functools
 import os
 import re

@@ -1,7 +1,5 @@
 """Find the actions of a Go template, such as ``{{ if .Values.a }}``."""
 
-from __future__ import annotations
-
 import functools
 import re
 

@@ -1,7 +1,5 @@
 """Find the archives in ``charts`` that are not what their chart asks for. ``helm template`` uses them silently."""
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Iterable

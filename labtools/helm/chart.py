@@ -1,7 +1,5 @@
 """Read the files of a chart and of its subcharts, from directories and from archives."""
 
-from __future__ import annotations
-
 import fnmatch
 import io
 import os
@@ -343,7 +341,7 @@ def _is_ignored(name: str, pattern: str) -> bool:
     wanted = pattern.strip("/").split("/")
     if "/" not in pattern.rstrip("/"):
         return any(fnmatch.fnmatchcase(part, wanted[0]) for part in parts)
-    return len(parts) >= len(wanted) and all(map(fnmatch.fnmatchcase, parts, wanted))
+    return len(parts) >= len(wanted) and all(map(fnmatch.fnmatchcase, parts, wanted, strict=False))
 
 
 def _make_pattern(literal: str) -> str:
@@ -369,6 +367,6 @@ def read_archive(data: bytes) -> tuple[str, dict[str, bytes]]:
                 if member.isfile() and (file := archive.extractfile(member)):
                     folder, _, name = member.name.partition("/")
                     members[name] = file.read()
-    except (tarfile.TarError, EOFError, OSError, zlib.error):
+    except tarfile.TarError, EOFError, OSError, zlib.error:
         return "", {}
     return folder, members

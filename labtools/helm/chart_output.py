@@ -1,7 +1,5 @@
 """The output of a chart, and the templates that were excluded or that it does not show."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence

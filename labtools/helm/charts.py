@@ -1,7 +1,5 @@
 """Find Helm charts, and tell which files belong to them."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

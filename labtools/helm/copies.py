@@ -1,7 +1,5 @@
 """Give helm a changed copy of a chart, so that nothing is written into the chart."""
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

@@ -1,7 +1,5 @@
 """Let helm download charts for ``--download``, outside of the input, and keep those with a pinned version."""
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

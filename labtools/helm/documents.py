@@ -1,7 +1,5 @@
 """Split a template into its YAML documents, and tell which of them cannot contain a pod."""
 
-from __future__ import annotations
-
 import fnmatch
 import functools
 import re

@@ -1,7 +1,5 @@
 """Say why helm could not render a chart, without the value of a Secret."""
 
-from __future__ import annotations
-
 import os
 import re
 import shlex

@@ -1,7 +1,5 @@
 """Read each chart of an input at most once."""
 
-from __future__ import annotations
-
 import functools
 import os
 import re

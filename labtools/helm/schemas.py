@@ -4,8 +4,6 @@ Helm has no offline mode. It downloads what the schema of the values refers to
 (``pkg/chart/common/util/jsonschema.go``).
 """
 
-from __future__ import annotations
-
 import json
 import re
 from typing import Any
@@ -27,7 +25,7 @@ def _has_outside_reference(schema: bytes) -> bool:
     pairs: list[tuple[str, Any]] = []
     try:
         json.loads(schema or "{}", object_pairs_hook=pairs.extend)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return True
     bases = []
     for key, value in pairs:

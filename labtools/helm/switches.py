@@ -1,7 +1,5 @@
 """Suggest values to render a chart with. A suggestion may be wrong: only helm's output shows what it does."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Any
@@ -17,7 +15,7 @@ _Path = tuple[str, ...]
 _KEY = re.compile(r"[\w./-]+")
 _VALUE = re.compile(r"(\b(?:not|empty)[ (]+)?[$\w]*\.Values\.([\w.]+)")
 _COMPARISON = re.compile(r'\beq (?=[^"]*"([A-Za-z][\w.-]*)")(?:"[^"]*" )?[^"]*?\.Values\.([\w.]+)')
-_ABSENT = object()
+_ABSENT = sentinel("_ABSENT")
 
 
 class Switches:

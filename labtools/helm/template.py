@@ -6,8 +6,6 @@
 An error can quote the values. Print it only through :mod:`labtools.helm.errors`.
 """
 
-from __future__ import annotations
-
 import functools
 import os
 import re

@@ -1,7 +1,5 @@
 """Make the arguments of ``-f`` readable by several runs of helm, even if they are pipes."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager

@@ -1,7 +1,5 @@
 """Tell for which Kubernetes versions a chart must be rendered, and keep only the outputs whose pods differ."""
 
-from __future__ import annotations
-
 import os
 import re
 from collections import defaultdict

@@ -1,7 +1,5 @@
 """Say why a kustomization could not be built, without the value of a Secret."""
 
-from __future__ import annotations
-
 import errno
 import os
 import re

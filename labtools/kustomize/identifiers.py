@@ -1,7 +1,5 @@
 """Tell the names and paths in a kustomization, a patch or a manifest from what may be the value of a Secret."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 
@@ -35,7 +33,7 @@ def split_identifiers(text: str) -> tuple[list[str], str]:
             return [], text
         documents = yaml.compose_all(text, yaml.CSafeLoader)
         scalars = [scalar for document in documents for scalar in _list_scalars(document, "")]
-    except (yaml.YAMLError, RecursionError, ValueError):
+    except yaml.YAMLError, RecursionError, ValueError:
         return [], text
     identifiers = []
     for path, node in reversed(scalars):

@@ -3,8 +3,6 @@
 Nothing is built here: wherever a build could change an answer, the answer names the command that builds it.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import shlex

@@ -1,7 +1,5 @@
 """Copy what a kustomization reads, because Kustomize writes the charts that it downloads beside it."""
 
-from __future__ import annotations
-
 import os
 import shutil
 from pathlib import Path

@@ -7,8 +7,6 @@
 Without a ``downloader``, a kustomization that might use the network is not started.
 """
 
-from __future__ import annotations
-
 import functools
 import json
 import os

@@ -4,8 +4,6 @@ kubectl has no offline mode. Kustomize downloads any file whose name is an HTTP 
 base that looks like a Git repository (``api/internal/loader/fileloader.go`` and ``api/internal/git/repospec.go``).
 """
 
-from __future__ import annotations
-
 import functools
 import os
 import re

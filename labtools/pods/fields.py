@@ -1,7 +1,5 @@
 """Find misspelt and misindented fields around a pod spec. :mod:`lab.rules.validation` checks the spec itself."""
 
-from __future__ import annotations
-
 import functools
 from collections.abc import Iterator, Mapping
 from difflib import get_close_matches

@@ -3,8 +3,6 @@
 Every file and object is evaluated, has no sign of a pod, or has an entry in the account.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Iterable, Iterator, Sequence

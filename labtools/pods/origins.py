@@ -1,7 +1,5 @@
 """Tell where the objects of an input come from: a directory, an argument, or the output of ``--helm``."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Sequence
 

@@ -1,7 +1,5 @@
 """Choose the rendered sources that are deployed with the default values, and track which files they replace."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field, replace

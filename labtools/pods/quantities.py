@@ -1,7 +1,5 @@
 """Find placeholders and invalid quantities in a pod spec."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from typing import Any

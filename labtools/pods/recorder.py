@@ -1,7 +1,5 @@
 """Record the input that was not evaluated, each part with the command that would evaluate it."""
 
-from __future__ import annotations
-
 import os
 import shlex
 from collections.abc import Callable

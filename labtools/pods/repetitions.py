@@ -1,7 +1,5 @@
 """Count a workload once if a kustomization around it only repeats it. The API servers still judge every copy."""
 
-from __future__ import annotations
-
 import functools
 import re
 from collections.abc import Iterable, Sequence

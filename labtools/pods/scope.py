@@ -6,8 +6,6 @@ either, it is *loose*, and ``-n`` gives it its namespace. Without ``-n``, a Limi
 is named, but not applied.
 """
 
-from __future__ import annotations
-
 import os
 import shlex
 from collections import defaultdict

@@ -1,7 +1,5 @@
 """List the objects of every kustomization of an input, and tell which files their builds stand for."""
 
-from __future__ import annotations
-
 import functools
 import os
 from collections.abc import Iterable, Iterator, Sequence

@@ -1,7 +1,5 @@
 """Tell which files the rendering of a chart replaces. All commands use this rule."""
 
-from __future__ import annotations
-
 import os
 import re
 

@@ -1,7 +1,5 @@
 """List the objects that a chart renders with each of its values."""
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Iterator, Sequence

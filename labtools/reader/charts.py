@@ -1,7 +1,5 @@
 """Find the charts of an input, and the values with which each of them is rendered."""
 
-from __future__ import annotations
-
 import functools
 import os
 from collections.abc import Mapping, Sequence

@@ -1,7 +1,5 @@
 """List all parts. Every file has some, belongs to a chart or a kustomization, or has no sign of an object."""
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Iterator, Sequence

@@ -4,8 +4,6 @@ A *setting* is the path to a value, such as ``service.port``. Top-level keys tel
 ``service`` and ``image``.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator, Mapping
 

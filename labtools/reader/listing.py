@@ -1,7 +1,5 @@
 """List the files that the arguments of a command name or contain, and tell what sort of file each is."""
 
-from __future__ import annotations
-
 import copy
 import os
 from collections.abc import Sequence

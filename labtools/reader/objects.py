@@ -1,7 +1,5 @@
 """Tell whether a text or a document is meant as a Kubernetes object."""
 
-from __future__ import annotations
-
 import re
 
 from lab.manifest.read import Item, Problem, read

@@ -1,7 +1,5 @@
 """The parts of an input: its objects and their pods. What shows no object is an ``Unjudged``."""
 
-from __future__ import annotations
-
 import enum
 import hashlib
 import pickle

@@ -1,7 +1,5 @@
 """Render the charts of an input, and tell why one does not render."""
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Sequence

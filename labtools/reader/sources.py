@@ -1,7 +1,5 @@
 """Parse a file, the output of a kustomization or that of a template. All commands get their objects from here."""
 
-from __future__ import annotations
-
 import functools
 import os
 import re

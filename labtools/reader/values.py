@@ -14,8 +14,6 @@ templates mention as ``.Values.KEY``. For a chart ``shop`` whose defaults have `
 The check names the last two as unused, unless they fit another chart; see :mod:`.fits`.
 """
 
-from __future__ import annotations
-
 import functools
 import os
 import re

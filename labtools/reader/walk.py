@@ -1,7 +1,5 @@
 """Walk the input once: open its files, find its charts, and build its kustomizations."""
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Callable, Iterator, Sequence

@@ -1,7 +1,5 @@
 """How to fix a wrong class, and what does not help."""
 
-from __future__ import annotations
-
 from lab.rules.cgroups import GUARANTEED
 from labtools.scan.facts import COMPLETED_BLOCK, EMPTY_BLOCK, Facts, Situation
 from labtools.scan.producers import POD_KEYS, RUNNER, Producer, sends_empty_block

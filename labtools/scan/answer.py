@@ -1,7 +1,5 @@
 """The result of a scan: its headline, exit code, and diagnoses grouped by cause."""
 
-from __future__ import annotations
-
 import shlex
 from collections import Counter
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """Find out whether a pod would be affected by LimitRanges that are near it, but not known to be in its namespace."""
 
-from __future__ import annotations
-
 import copy
 from dataclasses import replace
 from typing import NamedTuple

@@ -3,8 +3,6 @@
 A chart has other values, and a base can be applied without its overlays. Only a kustomization has one possible output.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Mitigations for an empty ``spec.resources``: an admission policy and a GitLab Runner patch."""
 
-from __future__ import annotations
-
 POLICY = "remove-empty-pod-resources"
 WARNING_POLICY = "warn-of-empty-pod-resources"
 PATCH_FLAG = "FF_USE_ADVANCED_POD_SPEC_CONFIGURATION"

@@ -5,8 +5,6 @@ A pod is *affected* if 1.34-1.36 assign a different class than 1.37, because of 
 affected if its stored class differs from the one that 1.37 computes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from typing import Any, NamedTuple

@@ -7,8 +7,6 @@ pressure (``eviction/eviction_manager.go``), ``preemption``, the static policies
 ranking does not use it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from fractions import Fraction

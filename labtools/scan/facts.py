@@ -1,7 +1,5 @@
 """Gather what decides whether a pod spec is affected, and classify its situation."""
 
-from __future__ import annotations
-
 import enum
 import functools
 from collections.abc import Mapping, Sequence

@@ -1,7 +1,5 @@
 """Output formats of a scan: Markdown, SARIF, GitLab Code Quality, and Prometheus queries."""
 
-from __future__ import annotations
-
 import os
 from collections import Counter
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Scan files, directories, standard input, charts and clusters into one report."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace

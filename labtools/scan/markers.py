@@ -8,8 +8,6 @@ A block in a double-quoted patch, behind a symbolic link or behind a YAML alias 
 only the ``kustomization.yaml``.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Iterable, Iterator, Sequence

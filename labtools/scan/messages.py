@@ -1,7 +1,5 @@
 """Describe a finding in a message that stands alone, as code scanning tools show it: cause, consequence and fix."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from lab.core.texts import printable

@@ -1,7 +1,5 @@
 """Render a chart for ``--helm``, with the user's plugins and repositories, and account for its templates."""
 
-from __future__ import annotations
-
 import os
 import shlex
 from collections.abc import Sequence

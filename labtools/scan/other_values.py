@@ -10,8 +10,6 @@ After a finding, further renderings leave out the values that make no difference
 list and never invents one, so it proves nothing about the values that it did not try.
 """
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections import deque

@@ -1,7 +1,5 @@
 """Diagnose the pod specs and runners of a scan, with the LimitRanges that reach them."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Identify the tool that creates a pod from its labels, annotations and images."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from lab.core.texts import printable

@@ -1,7 +1,5 @@
 """Complete the findings in the output of helm and Kustomize: their lines, and what other values would render."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import ExitStack

@@ -1,7 +1,5 @@
 """Infer the GitLab Runner version from image tags and Helm chart versions."""
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Iterator, Mapping, Sequence
@@ -60,7 +58,7 @@ def read_chart_versions(file: str) -> set[str]:
     path = os.path.join(os.path.dirname(file), "Chart.yaml")
     try:
         chart = load_limited(read_text(path))
-    except (UnreadableText, yaml.YAMLError, ValueError):
+    except UnreadableText, yaml.YAMLError, ValueError:
         return set()
     return set(_search_charts(chart))
 

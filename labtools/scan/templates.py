@@ -3,8 +3,6 @@
 This evaluates no condition and follows no include, so no match proves nothing.
 """
 
-from __future__ import annotations
-
 import functools
 import re
 from collections.abc import Iterator, Sequence

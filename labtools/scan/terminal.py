@@ -1,7 +1,5 @@
 """Render a scan report for the terminal."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from rich.cells import cell_len

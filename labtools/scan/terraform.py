@@ -1,7 +1,5 @@
 """Extract heredocs and the GitLab Runner version from Terraform files."""
 
-from __future__ import annotations
-
 import re
 import textwrap
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Warn about an empty block that is harmless only until something that the lab has not applied adds requests."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from lab.core.texts import printable

@@ -1,7 +1,5 @@
 """Scan charts with each of the values files that `lab check` finds for them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 

@@ -1,7 +1,5 @@
 """Turn the workloads of `lab try` into an experiment."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Turn the flags of `lab try` into its mode. No other file tests them."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Mapping, Sequence
 from pathlib import Path

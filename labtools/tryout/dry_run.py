@@ -1,7 +1,5 @@
 """`lab try --live`: dry-run workloads and their pods on the user's cluster."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 from dataclasses import replace

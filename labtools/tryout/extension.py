@@ -5,8 +5,6 @@ ready, each of its probes has had a result, and its memory would stay below its 
 liveness probe that first runs after the longest watch is not awaited.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Look up what the API servers have said about a workload, so that the pods need not ask again."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 

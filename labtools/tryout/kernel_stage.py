@@ -1,7 +1,5 @@
 """The kernel stage of `lab try`. A pod that does not run is an answer, and pods that do not fit together take turns."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """The mode ``--live``: the workloads go to the user's cluster as dry runs, and no node starts."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from lab.manifest.workloads import ACCOUNT

@@ -1,7 +1,5 @@
 """Parse the memory samples of pods and containers, and decide whether memory is still rising or too tight."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 

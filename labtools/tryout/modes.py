@@ -3,8 +3,6 @@
 An input without pods needs none of that: its answer is that of the API servers.
 """
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field

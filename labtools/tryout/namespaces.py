@@ -1,7 +1,5 @@
 """Decide in which namespace each workload of `lab try` runs, and which objects that namespace gets."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 

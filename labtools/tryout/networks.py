@@ -1,7 +1,5 @@
 """Decide which pods of `lab try` keep their network settings. The others share the node's network, without ports."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from msgspec import structs

@@ -1,7 +1,5 @@
 """The first answer of `lab try`: the verdict of the API servers on the objects."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Plan the nodes for the pods of `lab try`."""
 
-from __future__ import annotations
-
 import tempfile
 from collections.abc import Sequence
 from contextlib import ExitStack

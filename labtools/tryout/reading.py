@@ -1,7 +1,5 @@
 """Read the input of `lab try`, and find its workloads among the objects that the API servers get."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 

@@ -1,7 +1,5 @@
 """The check of the objects as the first stage on a droplet or a host. Their API server is that of k3s on the node."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 from dataclasses import replace

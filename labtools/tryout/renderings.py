@@ -1,7 +1,5 @@
 """Match the versions of `lab try` with the pods that a chart renders for each of them."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Hashable, Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Print the answer about the pods, and decide the exit code and the document of `lab try`."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping, Sequence
 

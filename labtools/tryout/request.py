@@ -1,7 +1,5 @@
 """What the command line of `lab try` hands over: its flags, and the way to the nodes."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A round: one watch of all pods, with the memory of each container over time."""
 
-from __future__ import annotations
-
 import json
 import math
 import re

@@ -1,7 +1,5 @@
 """Run the nodes of `lab try`. Whatever happens to them becomes a record, so that it cannot cost another answer."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """Size a node for the workloads of `lab try`."""
 
-from __future__ import annotations
-
 import math
 import os
 from collections import Counter

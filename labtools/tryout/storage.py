@@ -1,7 +1,5 @@
 """Tell from the kubelet's log whether it has checked a pod's disk usage. Only the kubelet judges that usage."""
 
-from __future__ import annotations
-
 from lab.core.model import Raw
 from lab.manifest.workloads import get_mapping, list_mappings
 from lab.nodes import journal

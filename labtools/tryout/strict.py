@@ -1,7 +1,5 @@
 """Decide whether `lab try --strict` fails, and say why."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from lab.core.formatting import count

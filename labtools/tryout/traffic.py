@@ -1,7 +1,5 @@
 """Tell whether a container that listens has served anything but probes. See node-scripts/pod_memory.py."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """What is settled before any input is read: the mode, the provider and the versions."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from lab.core.model import Cell, UsageError

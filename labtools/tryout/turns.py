@@ -1,7 +1,5 @@
 """Divide pods that only sleep into turns, if they do not fit on one node together."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from fractions import Fraction
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """The pods that got no answer from a node, and why."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """The steps of `lab try`: choose the mode, read, check the objects, run the pods, and report."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable
 from contextlib import ExitStack, nullcontext, redirect_stdout

@@ -1,7 +1,5 @@
 """All that the search for pods has not judged. `lab scan`, `lab why` and `lab try` derive their lists from it."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection
 from dataclasses import dataclass, field
 

@@ -1,7 +1,5 @@
 """Decide which paths ``--exclude`` leaves out, and remember them."""
 
-from __future__ import annotations
-
 import os
 import re
 import shlex
@@ -72,5 +70,5 @@ def _check(pattern: str) -> None:
         raise UsageError(f"--exclude has an empty pattern: {advice}")
     try:
         _compile([pattern])
-    except (ValueError, re.error):
+    except ValueError, re.error:
         raise UsageError(f"--exclude {pattern!r} is not a valid pattern: {advice}") from None

@@ -1,7 +1,5 @@
 """The record of input that was not judged. Each command derives its text, its JSON and its exit code from it."""
 
-from __future__ import annotations
-
 import enum
 from collections.abc import Iterable
 from dataclasses import KW_ONLY, dataclass

@@ -1,7 +1,5 @@
 """How `lab scan`, `lab why` and `lab try` list the input that could produce or change a pod but was not evaluated."""
 
-from __future__ import annotations
-
 import sys
 from collections import Counter
 from collections.abc import Collection, Iterable, Iterator

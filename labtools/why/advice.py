@@ -1,7 +1,5 @@
 """Suggest changes to requests and limits that may raise a pod's QoS class."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace

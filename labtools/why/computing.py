@@ -1,7 +1,5 @@
 """Compute a pod's QoS class, the reason for it, and its cgroup settings on each version."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from fractions import Fraction

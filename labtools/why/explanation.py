@@ -1,7 +1,5 @@
 """The records that explain a pod's QoS class and cgroup settings on each version."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any

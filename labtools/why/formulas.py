@@ -1,7 +1,5 @@
 """Explain how each cgroup value of a pod is calculated."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping
 from fractions import Fraction

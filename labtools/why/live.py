@@ -1,11 +1,8 @@
 """Report what a pod has on its node, and its eviction rank. A failed request removes only its part of the report."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime
-from typing import TypeVar
 
 from lab.core.model import ParseError
 from lab.core.version import parse_minor
@@ -22,7 +19,6 @@ from labtools.why.incidents import Incident, IncidentKind, read_incidents
 from labtools.why.running import STATUSES, apply_status
 from labtools.why.tree import format_value
 
-T = TypeVar("T")
 WorkingSets = Mapping[str, Mapping[str, int]]
 """Bytes by pod UID and container name."""
 PROXY = "get nodes/proxy"
@@ -141,7 +137,7 @@ def _find_start_failure(pod: Object, reader: ClusterReader) -> StartEvent | None
     return None
 
 
-def _fetch(report: LiveReport, what: str, permission: str, request: Callable[[], T]) -> T | None:
+def _fetch[T](report: LiveReport, what: str, permission: str, request: Callable[[], T]) -> T | None:
     """Return the result of a request. If it fails, record the gap in the report and return None."""
     try:
         return request()
@@ -247,7 +243,7 @@ def _read_throttling(entry: CgroupComparison, pod: str) -> Incident | None:
 def _is_same_time(first: str, second: str | None) -> bool:
     try:
         difference = datetime.fromisoformat(first) - datetime.fromisoformat(second or "")
-    except (ValueError, TypeError):
+    except ValueError, TypeError:
         return False
     return abs(difference.total_seconds()) <= SAME_TIME_S
 

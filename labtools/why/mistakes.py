@@ -1,7 +1,5 @@
 """Find quantities that an API server accepts but that are probably mistakes."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from fractions import Fraction

@@ -1,7 +1,5 @@
 """Explain a pod's QoS class and select the changes that raise it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from fractions import Fraction

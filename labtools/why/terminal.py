@@ -1,7 +1,5 @@
 """Print the problems, reason, advice and cgroup tree of one pod."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Callable, Iterator, Sequence

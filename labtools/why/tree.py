@@ -1,7 +1,5 @@
 """Lay out and format a pod's cgroup tree, whose values are computed or read from a node."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any

@@ -6,8 +6,6 @@
   ``empty_dir.go``), and the kernel charges each file to the container that writes it. It is not ephemeral storage.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from fractions import Fraction

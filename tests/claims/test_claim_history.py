@@ -1,7 +1,5 @@
 """The state and the revisions of CLAIM.md."""
 
-from __future__ import annotations
-
 import pytest
 
 from lab.claims import history as claim_history

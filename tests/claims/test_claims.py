@@ -1,7 +1,5 @@
 """Parsing CLAIM.md and judging its claims."""
 
-from __future__ import annotations
-
 import copy
 import dataclasses
 

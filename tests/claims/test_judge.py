@@ -1,7 +1,5 @@
 """From raw output to an observation and verdicts."""
 
-from __future__ import annotations
-
 import dataclasses
 import json
 from typing import Any

@@ -1,7 +1,5 @@
 """Claims compare by value, and a comparison without meaning never gives a verdict."""
 
-from __future__ import annotations
-
 import operator
 
 import pytest

@@ -1,7 +1,5 @@
 """An experiment folder, and a fake node that replays the output of a real v1.37.1 node."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

@@ -1,7 +1,5 @@
 """`lab bisect` through the command line, on fake nodes."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from decimal import Decimal

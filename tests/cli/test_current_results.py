@@ -1,7 +1,5 @@
 """Which attempts are current and comparable, as `lab run` and the reports show it."""
 
-from __future__ import annotations
-
 import csv
 import json
 import re

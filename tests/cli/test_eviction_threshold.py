@@ -1,7 +1,5 @@
 """Which eviction threshold a run gives the kubelet, and what it means for stored attempts."""
 
-from __future__ import annotations
-
 import json
 import shutil
 from pathlib import Path

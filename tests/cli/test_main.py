@@ -1,7 +1,5 @@
 """The command line: invalid arguments give a one-line error and exit code 2, before anything starts."""
 
-from __future__ import annotations
-
 import json
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """Attempts on nodes that the lab set up differently: with another build of its kernel, or without Services."""
 
-from __future__ import annotations
-
 import csv
 import json
 from dataclasses import replace

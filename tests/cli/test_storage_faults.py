@@ -1,7 +1,5 @@
 """A full or read-only disk ends a run with a one-line error, and does not affect later runs."""
 
-from __future__ import annotations
-
 import errno
 import os
 import shutil

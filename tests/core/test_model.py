@@ -1,7 +1,5 @@
 """Cells, stamps and exit codes."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 

@@ -1,7 +1,5 @@
 """Decoding text files saved by editors, Windows and spreadsheets."""
 
-from __future__ import annotations
-
 import gzip
 import io
 import zipfile

@@ -1,7 +1,5 @@
 """Parsing and ordering of Kubernetes versions."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

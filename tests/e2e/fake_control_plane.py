@@ -3,8 +3,6 @@
 Inside User-Mode Linux they would use several times the CPU that k3s uses on a droplet, and invalidate every CPU window.
 """
 
-from __future__ import annotations
-
 import json
 import shutil
 import subprocess

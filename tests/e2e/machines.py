@@ -1,7 +1,5 @@
 """Remote machines for the end-to-end tests: local nodes with the fake k3s, and a mock account that boots them."""
 
-from __future__ import annotations
-
 import json
 import random
 import re

@@ -3,8 +3,6 @@
 It cannot run on the mock's droplets: `lab ssh` starts OpenSSH, which would connect to their made-up addresses.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

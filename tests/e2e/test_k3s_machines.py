@@ -1,7 +1,5 @@
 """Whole runs with the fake k3s from a simulated Mac: on droplets of the mock API, and on an SSH host."""
 
-from __future__ import annotations
-
 import math
 import time
 from contextlib import ExitStack

@@ -1,7 +1,5 @@
 """A node on the engine of machines with KVM. Without KVM, QEMU emulates the CPUs."""
 
-from __future__ import annotations
-
 import fcntl
 import time
 

@@ -1,7 +1,5 @@
 """Stages and the search for a limit on Debian's kernel. Tests with the ``engine`` fixture cover the other features."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 

@@ -1,7 +1,5 @@
 """The CLI on real local nodes: a complete run, and the cleanup after a killed one."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

@@ -1,7 +1,5 @@
 """The bundled experiment, in a folder without an experiment and as an installed package."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Rendering an experiment's pods, and the stability of stamps."""
 
-from __future__ import annotations
-
 import json
 import re
 import subprocess

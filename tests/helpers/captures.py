@@ -6,8 +6,6 @@ up a version that is added there. The other folders in ``tests/data/captures/`` 
 them.
 """
 
-from __future__ import annotations
-
 import functools
 import json
 from collections.abc import Callable, Mapping, Sequence

@@ -1,7 +1,5 @@
 """The engine of machines with KVM, QEMU with Debian's kernel, on any machine. Without KVM, QEMU emulates the CPUs."""
 
-from __future__ import annotations
-
 import os
 import shlex
 import shutil

@@ -1,7 +1,5 @@
 """Small real git repositories."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """Build small OCI image archives."""
 
-from __future__ import annotations
-
 import hashlib
 import io
 import json

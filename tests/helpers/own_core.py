@@ -40,7 +40,7 @@ def list_schedules(*leaders):
         try:
             if os.getpgid(process.pid) in leaders:
                 schedules.update(read_schedule(thread.id) for thread in process.threads())
-        except (ProcessLookupError, psutil.NoSuchProcess):
+        except ProcessLookupError, psutil.NoSuchProcess:
             continue
     return schedules
 

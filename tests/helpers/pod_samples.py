@@ -1,7 +1,5 @@
 """Seeded pod specs near the bounds of validation and admission. An API server rejects about half of them."""
 
-from __future__ import annotations
-
 from random import Random
 from typing import Any
 

@@ -5,8 +5,6 @@ pkg/apis/core/v1/defaults.go (SetDefaults_Pod, defaultPodRequests, defaultHugePa
 pkg/api/pod/util.go (DefaultPodLevelResources, v1.37.2), plugin/pkg/admission/limitranger/admission.go.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any

@@ -6,8 +6,6 @@ limit below its request, huge pages without cpu or memory, a block below its con
 a test against a real API server compares classes and not rejections.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from fractions import Fraction
 from typing import Any

@@ -1,7 +1,5 @@
 """A plugin of pytest that names the tests for which a run is waiting."""
 
-from __future__ import annotations
-
 import threading
 import time
 

@@ -1,7 +1,5 @@
 """The installer with the repository's node programs, and local nodes."""
 
-from __future__ import annotations
-
 import time
 from contextlib import contextmanager
 

@@ -1,7 +1,5 @@
 """A fake 4 GB droplet whose kubelet counts page cache as used, and whose condition outlasts a shortage."""
 
-from __future__ import annotations
-
 import json
 import math
 from unittest.mock import Mock

@@ -1,7 +1,5 @@
 """What the lab checks and prepares before k3s starts. tests/e2e/test_k3s_machines.py has full runs."""
 
-from __future__ import annotations
-
 from unittest.mock import MagicMock
 
 import pytest

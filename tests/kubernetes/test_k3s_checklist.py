@@ -1,7 +1,5 @@
 """node-scripts/k3s_confirm.sh, on a directory tree whose programs are stubs."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -1,7 +1,5 @@
 """Parsing the facts of real nodes, including truncated, empty and failed output."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

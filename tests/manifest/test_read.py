@@ -1,7 +1,5 @@
 """The manifest reader and its input formats."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -4,8 +4,6 @@ It follows the sources in lab.nodes.digitalocean, and takes the inconvenient cho
 If ``LAB_TEST_OPENAPI`` names DigitalOcean's OpenAPI description, requests and responses are validated.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import signal

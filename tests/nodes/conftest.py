@@ -1,7 +1,5 @@
 """A node that the tests of a file share, and a fake SSH server for tests that need no node."""
 
-from __future__ import annotations
-
 import time
 
 import pytest

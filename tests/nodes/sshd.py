@@ -1,7 +1,5 @@
 """An SSH server on loopback that records commands and answers from a table. It runs nothing."""
 
-from __future__ import annotations
-
 import io
 import shlex
 import socketserver

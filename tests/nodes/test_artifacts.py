@@ -1,7 +1,5 @@
 """An exported folder is readable by another cache, and damage to it is an error."""
 
-from __future__ import annotations
-
 import subprocess
 import tarfile
 

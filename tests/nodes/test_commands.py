@@ -1,7 +1,5 @@
 """`lab nodes`, `down` and `gc`, with nodes that exist only as folders."""
 
-from __future__ import annotations
-
 import json
 import sys
 import time

@@ -1,7 +1,5 @@
 """Waiting with a deadline, and commands on this machine."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The provider for a user's own SSH host, simulated by a local node."""
 
-from __future__ import annotations
-
 import shutil
 import signal
 import socket

@@ -1,7 +1,5 @@
 """The checks and the cleanup of a user's own host, against a fake SSH server."""
 
-from __future__ import annotations
-
 import time
 
 import pytest

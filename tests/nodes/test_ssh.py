@@ -1,7 +1,5 @@
 """SSH against a real node."""
 
-from __future__ import annotations
-
 import time
 from dataclasses import replace
 

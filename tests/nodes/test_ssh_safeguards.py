@@ -1,7 +1,5 @@
 """Keys, timeouts and connections of the SSH client, against a fake server."""
 
-from __future__ import annotations
-
 import socket
 import threading
 from contextlib import closing

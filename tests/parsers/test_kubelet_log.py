@@ -1,7 +1,5 @@
 """The parser for the eviction manager's lines in the kubelet log."""
 
-from __future__ import annotations
-
 import pytest
 
 from lab.core.model import ParseError

@@ -1,7 +1,5 @@
 """The parser for the JSON lines of node scripts."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

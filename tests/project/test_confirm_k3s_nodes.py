@@ -1,7 +1,5 @@
 """Which node tests/e2e/confirm_k3s.sh checks and deletes, with a stub of `lab` on an account that others use too."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

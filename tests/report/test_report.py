@@ -3,8 +3,6 @@
 The attempts are built from real raw output (``tests/data/captures``).
 """
 
-from __future__ import annotations
-
 import csv
 import dataclasses
 import io

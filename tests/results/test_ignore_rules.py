@@ -1,7 +1,5 @@
 """If Git takes an attempt, it takes all of it, whatever the ignore rules say about file names."""
 
-from __future__ import annotations
-
 import shutil
 from pathlib import Path
 

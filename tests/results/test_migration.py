@@ -1,7 +1,5 @@
 """Real attempts of formats 1 and 2 under different git histories."""
 
-from __future__ import annotations
-
 import json
 import re
 import shutil

@@ -1,7 +1,5 @@
 """Stored output is parsed and judged against the current claims on every read."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """The results in this repository: their checksums, verdicts and summaries are current."""
 
-from __future__ import annotations
-
 import json
 import runpy
 import shutil

@@ -1,7 +1,5 @@
 """Attempts are stored atomically and never overwritten, and changes to them are detected."""
 
-from __future__ import annotations
-
 import errno
 import json
 import os

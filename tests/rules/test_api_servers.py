@@ -3,8 +3,6 @@
 `make test` runs a subset, and `make e2e` all versions and feature gates.
 """
 
-from __future__ import annotations
-
 import json
 import time
 from collections.abc import Mapping

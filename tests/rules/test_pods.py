@@ -1,7 +1,5 @@
 """The kubelet's cgroup settings by example. tests/stages/test_pod_numbers.py compares them with a real kubelet."""
 
-from __future__ import annotations
-
 import pytest
 
 from lab.rules.defaults import read_pod

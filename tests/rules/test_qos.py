@@ -1,7 +1,5 @@
 """Classes by example, worked out from ComputePodQOS in pkg/apis/core/helper/qos/qos.go, v1.34.4 to v1.37.2."""
 
-from __future__ import annotations
-
 import pytest
 
 from lab.core.model import ParseError

@@ -1,7 +1,5 @@
 """Defaulting by example, worked out from pkg/apis/core/v1/defaults.go (to 1.36) and pkg/api/pod/util.go (1.37)."""
 
-from __future__ import annotations
-
 import copy
 from fractions import Fraction
 

@@ -1,7 +1,5 @@
 """Properties of every generated pod. test_api_servers.py sends the same pods to real API servers."""
 
-from __future__ import annotations
-
 import itertools
 from collections import Counter
 from fractions import Fraction

@@ -1,7 +1,5 @@
 """Bisecting releases to find the one that changed a verdict."""
 
-from __future__ import annotations
-
 import pytest
 
 from lab.core.model import UsageError, Verdict

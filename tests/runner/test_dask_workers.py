@@ -1,7 +1,5 @@
 """Results from other machines are treated like local ones."""
 
-from __future__ import annotations
-
 import io
 import os
 import pickle

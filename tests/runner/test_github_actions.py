@@ -1,7 +1,5 @@
 """`lab run --github` in a user's repository."""
 
-from __future__ import annotations
-
 import shlex
 
 import yaml

@@ -1,7 +1,5 @@
 """Builds before the first node: they are announced, run in parallel, and stop when the run stops."""
 
-from __future__ import annotations
-
 import os
 import signal
 from functools import partial

@@ -1,7 +1,5 @@
 """The run lifecycle without a node: a fake provider that records events, and an installer that replays captures."""
 
-from __future__ import annotations
-
 import json
 import multiprocessing
 import os

@@ -1,7 +1,5 @@
 """Fixtures that run the node scripts on this machine."""
 
-from __future__ import annotations
-
 import subprocess
 
 import pytest

@@ -1,7 +1,5 @@
 """The node scripts as modules, and a fake cgroup mount in a temporary folder."""
 
-from __future__ import annotations
-
 import importlib
 import sys
 from collections.abc import Callable, Iterator

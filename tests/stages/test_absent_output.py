@@ -1,7 +1,5 @@
 """A stage that failed before it wrote its output gives the cause, and nothing about the absent files."""
 
-from __future__ import annotations
-
 import pytest
 
 from lab.claims.judge import PROBLEM

@@ -1,7 +1,5 @@
 """The class stage on real captures: parsed values, verdicts, and detection of corrupted output."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

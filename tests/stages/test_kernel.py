@@ -1,7 +1,5 @@
 """The kernel stage on real captures: parsed values, the formulas, and detection of corrupted output."""
 
-from __future__ import annotations
-
 import json
 import re
 

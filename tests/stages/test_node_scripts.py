@@ -1,7 +1,5 @@
 """The node scripts on this machine: the shared library, the image, cgroups and signals."""
 
-from __future__ import annotations
-
 import contextlib
 import hashlib
 import io

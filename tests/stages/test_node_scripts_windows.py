@@ -1,7 +1,5 @@
 """The node scripts that sample a CPU window, create memory pressure and wait for working sets, on a fake clock."""
 
-from __future__ import annotations
-
 import os
 import signal
 import sys

@@ -1,7 +1,5 @@
 """The computed cgroup settings of pods of every shape, compared with a real kubelet (v1.36.5)."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """The quota stage on real captures: parsed responses, verdicts, and detection of corrupted output."""
 
-from __future__ import annotations
-
 import json
 from unittest.mock import Mock
 

@@ -1,7 +1,5 @@
 """In every stored experiment, what a claim can read is declared, exported and linked to raw output."""
 
-from __future__ import annotations
-
 import functools
 from collections import Counter
 from itertools import pairwise

@@ -1,7 +1,5 @@
 """The values that stages pass to the summary, HTML report, diff and export, with their source lines."""
 
-from __future__ import annotations
-
 import pytest
 
 from lab.stages import by_name

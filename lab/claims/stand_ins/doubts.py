@@ -1,7 +1,5 @@
 """Match the values that a verdict has read with the declarations of the stand-ins."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property

@@ -4,8 +4,6 @@ In a cluster, the controller manager releases the PersistentVolumeClaims of a de
 Kubernetes lacks that controller, so the Namespace stays Terminating and cannot be used again.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from lab.core.model import JSON

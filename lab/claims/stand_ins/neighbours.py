@@ -1,7 +1,5 @@
 """Find the pods that would not share a node, because of a host port or an anti-affinity that the lab has removed."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 
 from lab.claims.stand_ins.written import Written

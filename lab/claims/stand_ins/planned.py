@@ -1,7 +1,5 @@
 """Predict the stand-ins of a stage before a node boots, assuming that every pod that fits on the node runs."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace

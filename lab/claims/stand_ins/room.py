@@ -3,8 +3,6 @@
 The lab runs one pod of each workload. The other replicas decide something only if they would not fit.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace

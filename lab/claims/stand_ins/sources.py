@@ -1,7 +1,5 @@
 """Trace a value that a claim reads to the values, pods and containers that stand-ins declare."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Read the stand-ins of a stored measurement, and make the verdicts that rest on them UNKNOWN."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection, Sequence
 from dataclasses import replace

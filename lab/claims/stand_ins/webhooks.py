@@ -3,8 +3,6 @@
 The rules and the selectors are evaluated. A webhook's ``matchConditions`` count as met.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field, replace
 

@@ -1,7 +1,5 @@
 """Say which stand-ins decide a verdict, and how to get the answer of a cluster."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Collection, Sequence

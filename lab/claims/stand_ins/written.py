@@ -1,7 +1,5 @@
 """What the user has written that never reaches the node, such as replicas. An attempt records it beside its stamp."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from msgspec import Struct, convert, structs, to_builtins

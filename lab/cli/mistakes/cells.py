@@ -1,7 +1,5 @@
 """Explain mistakes in ``--versions`` and ``--gate`` with what the experiment's folder contains."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from pathlib import Path

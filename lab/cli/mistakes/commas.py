@@ -1,7 +1,5 @@
 """Recognize a list that was typed with spaces, and two arguments that were typed as a list."""
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Collection, Sequence

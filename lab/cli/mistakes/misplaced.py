@@ -1,7 +1,5 @@
 """Recognize a misplaced argument, such as a version in place of a path, and give the command that was meant."""
 
-from __future__ import annotations
-
 import os
 import re
 import shlex

@@ -1,7 +1,5 @@
 """Warn when a later flag overrides an earlier value. Scripts and the Makefile rely on that, so it is no error."""
 
-from __future__ import annotations
-
 import copy
 import shlex
 from itertools import pairwise

@@ -3,8 +3,6 @@
 A subcommand that starts nodes gets all of them from :func:`add_node_flags`.
 """
 
-from __future__ import annotations
-
 import functools
 import inspect
 from collections.abc import Callable, Mapping, Sequence
@@ -53,7 +51,7 @@ def add_node_flags(*, prefers_local: bool = False) -> Callable[[Subcommand], Sub
             provider = given.pop("provider", None)
             return function(**arguments, nodes=NodeFlags(provider=provider, given=given))
 
-        signature = inspect.signature(function, eval_str=True)
+        signature = inspect.signature(function)
         parameters = []
         for parameter in signature.parameters.values():
             parameters += added if parameter.name == "nodes" else [parameter]

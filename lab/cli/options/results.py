@@ -1,7 +1,5 @@
 """The arguments that name an experiment and its results, for the subcommands that measure or read them."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Annotated
 

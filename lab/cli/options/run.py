@@ -1,7 +1,5 @@
 """The options that `lab run` and `lab plan` share, except those of the providers."""
 
-from __future__ import annotations
-
 import inspect
 from collections.abc import Callable
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """`lab run` and `lab plan`: validate a plan, show it with its cost, and run it."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any

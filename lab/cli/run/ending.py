@@ -1,7 +1,5 @@
 """What a run that did not complete its plan has stored, and the command that continues it."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Build a plan from the flags of `lab run`, `plan` or `bisect`, and describe it."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Sequence
 from dataclasses import replace

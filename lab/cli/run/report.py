@@ -1,7 +1,5 @@
 """What `lab run` prints and writes after measuring: verdicts, what explains an UNKNOWN, and the next step."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path

@@ -4,8 +4,6 @@ A row *decides* a value if the value may be different without that row. For exam
 ``pod.ready``, so a verdict that reads it is UNKNOWN. See :mod:`lab.claims.stand_ins`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 

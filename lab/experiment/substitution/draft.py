@@ -1,7 +1,5 @@
 """Apply rows of the substitution table to a pod, and record what they change."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from copy import deepcopy
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """A pod before and after the substitutions, either as it is planned or as the API server returned it."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace

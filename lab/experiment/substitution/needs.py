@@ -1,7 +1,5 @@
 """Find what a pod needs from its cluster: ConfigMaps, Secrets and other hosts."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterator
 from typing import Any

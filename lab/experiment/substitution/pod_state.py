@@ -1,7 +1,5 @@
 """What has happened to a pod by the end of a step, as far as that tells whether a substitution mattered."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 

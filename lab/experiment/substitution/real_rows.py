@@ -1,7 +1,5 @@
 """The rows of the substitution table that apply only to pods with their own images."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 

@@ -1,7 +1,5 @@
 """Write and read the part of a stored record that says which substitutions applied to a pod."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import asdict
 

@@ -1,7 +1,5 @@
 """Find out whether the scheduling constraints of a pod, which the lab removes, could have kept it off the node."""
 
-from __future__ import annotations
-
 from lab.experiment.schema import NODE
 from lab.experiment.substitution.pod_state import PodState
 from lab.manifest import selectors

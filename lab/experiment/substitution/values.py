@@ -5,8 +5,6 @@ A value is ``OWNER.NAME``: the name in claims, after ``container``, ``pod``, ``s
 :mod:`lab.claims.stand_ins.sources` gives any other value of a claim in these terms.
 """
 
-from __future__ import annotations
-
 from lab.rules.cgroups import UNITS
 
 

@@ -4,8 +4,6 @@
 ``k8s.io/X v0.N.P`` instead. For a node, all components except kube-proxy are linked into one multi-call binary.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import platform

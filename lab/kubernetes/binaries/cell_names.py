@@ -1,7 +1,5 @@
 """Find stored cells by what a user typed to measure them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from pathlib import Path
 

@@ -5,8 +5,6 @@ such as a build, a server first has to answer once, within ``FIRST_ANSWER_S``. I
 retries. If not, this command takes the other source. A file without another source always gets all retries.
 """
 
-from __future__ import annotations
-
 import math
 import re
 import ssl
@@ -16,7 +14,6 @@ from concurrent.futures import Future, wait
 from functools import partial
 from pathlib import Path
 from threading import Thread
-from typing import TypeVar
 from urllib.parse import urlsplit
 
 import requests
@@ -24,8 +21,6 @@ import requests
 from lab.core.model import NodeError, ProviderRefusal
 from lab.nodes import https
 from lab.nodes.host import compute_sha256
-
-T = TypeVar("T")
 
 RETRY_DELAYS_S: tuple[float, ...] = (0.5, 1.0, 2.0, 3.0, 9.0)
 TRANSIENT_STATUSES = (408, 429, 500, 502, 503, 504)
@@ -103,7 +98,7 @@ class Downloader:
                 "The file was deleted; check your mirror or proxy, then try again"
             )
 
-    def _retry(self, url: str, request: Callable[[], T]) -> T:
+    def _retry[T](self, url: str, request: Callable[[], T]) -> T:
         if self._has_other_source:
             self.require_server(url)
         delays_s = iter(RETRY_DELAYS_S)

@@ -4,8 +4,6 @@ Binaries are cached with their origin and checksums. An entry is always complete
 a product of their own, so that no release of the lab takes them for all of Kubernetes.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import lzma
@@ -582,5 +580,5 @@ def _find_damaged(entry: Path, components: Sequence[str]) -> Path | None:
             return None if components else file
         unused = set(KUBERNETES_COMPONENTS).difference(components)
         return integrity.find_damaged(entry, {name: sha256[name] for name in sha256 if name not in unused})
-    except (OSError, ValueError, LookupError, TypeError):
+    except OSError, ValueError, LookupError, TypeError:
         return file

@@ -1,7 +1,5 @@
 """Chooses the release whose API server answers for a version, as a user types it or as a cluster prints it."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from lab.core.model import NodeError, UsageError

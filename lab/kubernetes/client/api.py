@@ -1,7 +1,5 @@
 """An API server client with a persistent connection, which avoids the startup cost of kubectl."""
 
-from __future__ import annotations
-
 import json
 import re
 from pathlib import Path
@@ -150,7 +148,7 @@ def _describe_rejection(response: requests.Response) -> list[str]:
         details = status["details"]
         causes = dict.fromkeys(map(_describe_cause, details["causes"]))
         return [f'The {details["kind"]} "{details.get("name", "")}" is invalid: ', *causes]
-    except (ValueError, LookupError, TypeError):
+    except ValueError, LookupError, TypeError:
         return [f"Error from server: {_extract_message(response)}"]
 
 
@@ -162,5 +160,5 @@ def _describe_cause(cause: dict[str, str]) -> str:
 def _extract_message(response: requests.Response) -> str:
     try:
         return str(response.json()["message"])
-    except (ValueError, LookupError, TypeError):
+    except ValueError, LookupError, TypeError:
         return f"{response.status_code} {keep_end(response.text.strip(), 400)}"

@@ -1,7 +1,5 @@
 """A kubectl wrapper for the lab's own cluster. It runs on any host with access to the API server."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Callable, Sequence

@@ -1,7 +1,5 @@
 """What the API server replies to an object, as typed fields."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterable

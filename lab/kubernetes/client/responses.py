@@ -1,7 +1,5 @@
 """A response of the API server, with its HTTP status and the text that kubectl prints for it."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 from http import HTTPStatus

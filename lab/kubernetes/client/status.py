@@ -1,7 +1,5 @@
 """The status of a pod or node of the lab's cluster, decoded once into typed records."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Decides which feature gates each component gets, and verifies that it applied them."""
 
-from __future__ import annotations
-
 import difflib
 import re
 from collections.abc import Callable, Collection, Mapping

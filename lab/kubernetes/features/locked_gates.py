@@ -4,8 +4,6 @@ For a gate that is not listed, and for alpha, beta and custom builds, a run asks
 gate fails only at startup.
 """
 
-from __future__ import annotations
-
 import tomllib
 from collections.abc import Iterable, Mapping
 from pathlib import Path

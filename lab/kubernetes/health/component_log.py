@@ -1,7 +1,5 @@
 """Explain from a component's own log why it exited or did not become ready."""
 
-from __future__ import annotations
-
 import re
 import signal
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """Collect the logs of a node and its cluster after a failure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from lab.core.model import LabError, TransportError

@@ -6,8 +6,6 @@ that is checked only at the start. A local node also fails if this machine's cac
 its memory, has been nearly full.
 """
 
-from __future__ import annotations
-
 import math
 import time
 from collections.abc import Callable, Collection, Sequence

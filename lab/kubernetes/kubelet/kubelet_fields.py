@@ -1,7 +1,5 @@
 """Finds the fields of a kubelet configuration that the kubelet does not know, and would silently ignore."""
 
-from __future__ import annotations
-
 import difflib
 import re
 import tomllib

@@ -10,8 +10,6 @@ For example, a package update on a 4 GB droplet fills the page cache, whose acti
   or the pod is evicted before it is measured, the stage ends with that cause.
 """
 
-from __future__ import annotations
-
 import math
 import re
 from collections.abc import Callable, Sequence
@@ -137,7 +135,7 @@ def read_sample(node: Node, credentials: str) -> NodeMemorySample | None:
         summary = query_kubelet(node.host, credentials, SUMMARY)
         configz = query_kubelet(node.host, credentials, "configz")
         return parse_sample(summary, configz, THRESHOLDS)
-    except (CommandError, ParseError):
+    except CommandError, ParseError:
         return None
 
 

@@ -1,7 +1,5 @@
 """Reads the effective configuration back from a node and verifies it."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any

@@ -1,7 +1,5 @@
 """Generates the kubelet configuration, and verifies that it was applied."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from contextlib import suppress
@@ -62,7 +60,7 @@ def _matches(actual: Any, expected: Any) -> bool:
     if isinstance(expected, list):
         if not isinstance(actual, list) or len(actual) != len(expected):
             return False
-        return all(map(_matches, actual, expected))
+        return all(map(_matches, actual, expected, strict=True))
     return bool(actual == expected or _normalize(actual) == _normalize(expected))
 
 

@@ -1,7 +1,5 @@
 """Obtains kube-proxy and CoreDNS. A cluster works without them, so a failure is a value and not an error."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -36,7 +34,7 @@ def obtain(releases: Releases, cell: Cell, progress: Progress) -> Addons:
     for product, version in list_products(cell):
         try:
             binaries = releases.get(product, version)
-        except (ChecksumError, DiskFull):
+        except ChecksumError, DiskFull:
             raise
         except NodeError as error:
             progress(f"warning: the cluster will have no Services or DNS: {error}")

@@ -1,7 +1,5 @@
 """An API server of upstream Kubernetes without a node, which starts in seconds and only judges requests."""
 
-from __future__ import annotations
-
 import shutil
 import threading
 from collections.abc import Iterator

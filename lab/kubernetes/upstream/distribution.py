@@ -3,8 +3,6 @@
 The control plane runs on this machine's loopback, so that it uses none of the node's resources. It stops with the node.
 """
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

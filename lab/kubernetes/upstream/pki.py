@@ -1,7 +1,5 @@
 """Certificates for one control plane."""
 
-from __future__ import annotations
-
 import base64
 import json
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """The network of pods without ``hostNetwork`` on a local node: its routes, and the firewall that confines pods."""
 
-from __future__ import annotations
-
 import json
 
 from lab.nodes.host import Command, Host

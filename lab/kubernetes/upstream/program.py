@@ -1,7 +1,5 @@
 """Builds an experiment's program if it is a Go module, and starts it on the node before the pods."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from pathlib import Path
 

@@ -3,8 +3,6 @@
 They run as systemd units and not as pods, so they need no images and request none of the node's resources.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import Any
 

@@ -4,8 +4,6 @@ A port forward is not enough, because the API server refuses to proxy to a node 
 runs in the node's folder, which only the user can access, and is killed with the node's other processes.
 """
 
-from __future__ import annotations
-
 import ipaddress
 import re
 import socket

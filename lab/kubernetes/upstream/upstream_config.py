@@ -3,8 +3,6 @@
 ``folder`` is the control plane's folder on this machine, which has its certificates and kubeconfig files.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Any

@@ -3,8 +3,6 @@
 Only ``Manager.get_data`` is used: the library's resource objects fall back to the default endpoint and have no timeout.
 """
 
-from __future__ import annotations
-
 import os
 from http import HTTPStatus
 from typing import Any, Self, cast
@@ -121,7 +119,7 @@ def _build_status_error(method: str, path: str, response: requests.Response) -> 
     prefix = f"{_describe(method, path)}: {response.status_code}"
     try:
         message = response.json()["message"]
-    except (ValueError, LookupError, TypeError):
+    except ValueError, LookupError, TypeError:
         if response.status_code != HTTPStatus.NOT_FOUND or response.content:
             return NodeError(f"{prefix}, possibly from a proxy: {response.text[:200] or response.reason}")
         message = response.reason

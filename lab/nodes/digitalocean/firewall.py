@@ -1,7 +1,5 @@
 """The firewall of a droplet: the address range that may use SSH, its rules, and whether it applies."""
 
-from __future__ import annotations
-
 import ipaddress
 import os
 from typing import TYPE_CHECKING
@@ -51,7 +49,7 @@ def _detect_public_ip() -> str:
                 response = session.get(service, timeout=PUBLIC_IP_S)
                 response.raise_for_status()
                 return str(ipaddress.IPv4Address(response.text.strip()))
-            except (OSError, ValueError):
+            except OSError, ValueError:
                 continue
     raise NodeError("cannot detect this machine's public IP address; set it with --allow-from ADDRESS")
 

@@ -1,7 +1,5 @@
 """The first boot of a droplet: its user data, and the wait for cloud-init."""
 
-from __future__ import annotations
-
 from lab.core.model import JSON, NodeError
 from lab.nodes.contract import CLOUD_INIT_LOG
 from lab.nodes.host import Command, Host

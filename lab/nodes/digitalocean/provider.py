@@ -3,8 +3,6 @@
 Requests are recorded before they are sent, so that resources can be found after a lost response, Ctrl-C or SIGKILL.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

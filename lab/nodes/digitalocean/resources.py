@@ -1,7 +1,5 @@
 """Creates, tracks and deletes the DigitalOcean resources of one droplet."""
 
-from __future__ import annotations
-
 import json
 import time
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Chooses and validates a droplet size."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 

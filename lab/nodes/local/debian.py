@@ -1,7 +1,5 @@
 """Downloads Debian packages without installing them, from a dated snapshot or a mirror. Also works on Ubuntu."""
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

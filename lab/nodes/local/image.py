@@ -1,7 +1,5 @@
 """The local node image: Debian with containerd, runc and the files in ``rootfs/``, cached by a hash of its inputs."""
 
-from __future__ import annotations
-
 import hashlib
 import os
 import shlex

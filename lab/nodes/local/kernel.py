@@ -5,8 +5,6 @@ and keeps large programs from hanging (:mod:`lab.nodes.local.mappings`) or crash
 digest of these files, so that a node's ``uname -r`` tells which build it runs.
 """
 
-from __future__ import annotations
-
 import hashlib
 import lzma
 import os

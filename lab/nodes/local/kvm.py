@@ -1,7 +1,5 @@
 """Tests whether a guest boots with KVM: /dev/kvm can exist although guests cannot run."""
 
-from __future__ import annotations
-
 import secrets
 import subprocess
 from pathlib import Path

@@ -1,7 +1,5 @@
 """What this machine's CPUs do besides running a local node."""
 
-from __future__ import annotations
-
 import os
 import time
 from collections import Counter

@@ -1,7 +1,5 @@
 """The virtual machine of a local node: its command line on each engine, its boot and its exit."""
 
-from __future__ import annotations
-
 import shutil
 import signal
 import socket

@@ -7,8 +7,6 @@ The lab therefore checks such a kernel every second during a stage with real ima
 stores no attempt and exits with code 5. A kept cluster is not watched.
 """
 
-from __future__ import annotations
-
 import contextlib
 import re
 from pathlib import Path
@@ -24,7 +22,7 @@ def read_limit() -> int | None:
     """Return ``vm.max_map_count``, or None if this machine hides it."""
     try:
         return int((PROC / "sys/vm/max_map_count").read_text())
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return None
 
 

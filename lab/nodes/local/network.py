@@ -1,7 +1,5 @@
 """``vde_plug``, the network of User-Mode Linux. Few distributions package it, so it is exported with its libraries."""
 
-from __future__ import annotations
-
 import re
 import shutil
 import subprocess

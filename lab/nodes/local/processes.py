@@ -1,7 +1,5 @@
 """Local processes that belong to a node, identified by an environment variable."""
 
-from __future__ import annotations
-
 import contextlib
 import ctypes
 import functools

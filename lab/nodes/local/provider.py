@@ -1,7 +1,5 @@
 """The provider of unprivileged local nodes, which run under QEMU with KVM or under User-Mode Linux."""
 
-from __future__ import annotations
-
 import lzma
 import os
 import shutil

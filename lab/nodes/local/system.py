@@ -1,7 +1,5 @@
 """Checks whether this machine can build and boot local nodes. Importable on every operating system."""
 
-from __future__ import annotations
-
 import os
 import re
 import shutil
@@ -71,7 +69,7 @@ def _has_subordinate_ids() -> bool:
         uid = os.geteuid()
         user = {str(uid), pwd.getpwuid(uid).pw_name}
         return all(user & _read_owners(file) for file in SUBORDINATE_IDS)
-    except (KeyError, FileNotFoundError):
+    except KeyError, FileNotFoundError:
         return False
 
 

@@ -1,7 +1,5 @@
 """An SSH connection that a thread watches, and replaces after a reset or an outage."""
 
-from __future__ import annotations
-
 import contextlib
 import logging
 import socket

@@ -1,7 +1,5 @@
 """Commands on a droplet or an SSH host, which end as if the connection had never been lost."""
 
-from __future__ import annotations
-
 import logging
 import time
 import uuid
@@ -10,7 +8,7 @@ from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 from lab.core.formatting import MIB
 from lab.core.model import ConnectionLost, NodeFault, TransportError, WaitTimeout
@@ -23,7 +21,6 @@ if TYPE_CHECKING:
     import paramiko
 
 log = logging.getLogger(__name__)
-T = TypeVar("T")
 
 MOST_LATE_LOSSES = 10
 """How often a command can lose the connection after its time limit. A link may carry a login, but no large packet."""
@@ -140,7 +137,7 @@ class RemoteHost(connection.WatchedHost):
             )
         return int(ending)
 
-    def _retry(self, action: Callable[[], T], limit_s: float) -> T:
+    def _retry[T](self, action: Callable[[], T], limit_s: float) -> T:
         """Call a function that needs the connection, and again after each loss, unless the run was interrupted."""
         end_s = time.monotonic() + limit_s
         late_losses = 0

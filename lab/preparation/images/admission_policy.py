@@ -7,8 +7,6 @@ rule, because the API server reaches Services through its tunnel, which refuses 
 Pod Security admission does not fit: its Baseline level also refuses harmless fields, and a namespace label lifts it.
 """
 
-from __future__ import annotations
-
 import json
 from dataclasses import dataclass
 

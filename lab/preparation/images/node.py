@@ -1,7 +1,5 @@
 """Puts images on a node: their blobs arrive with the node's other files, and containerd imports them in one call."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 from dataclasses import dataclass

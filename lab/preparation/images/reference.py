@@ -1,7 +1,5 @@
 """Image references, normalized as the kubelet and containerd do."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """Runs skopeo. It reads the user's credentials and registries.conf itself, so the lab never handles them."""
 
-from __future__ import annotations
-
 import errno
 import gzip
 import json

@@ -1,7 +1,5 @@
 """The container images that an experiment needs, and where each comes from."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Read a text through its layers of escaping, and find the way back to the characters that were written."""
 
-from __future__ import annotations
-
 import html
 import re
 from bisect import bisect_right

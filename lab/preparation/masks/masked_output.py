@@ -1,7 +1,5 @@
 """The one place where the values of Secrets are taken out of what a stage stores and prints."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from lab.core.model import JSON, ParseError

@@ -1,7 +1,5 @@
 """Replace the values of Secrets in a text, however it spells them."""
 
-from __future__ import annotations
-
 import base64
 import json
 import re

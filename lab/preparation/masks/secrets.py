@@ -1,7 +1,5 @@
 """Find the values that an experiment writes to Secrets, and describe its objects and steps without them."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable, Iterator
 from typing import Any

@@ -1,7 +1,5 @@
 """Find the fields of a pod that the API server accepted but did not store, as it does if their feature gate is off."""
 
-from __future__ import annotations
-
 from typing import Any
 
 _FALSE_MATTERS = ("spec.hostUsers",)

@@ -1,7 +1,5 @@
 """Once all replicas of `lab try` exist, read the quotas and submit the surge of one Deployment after another."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 

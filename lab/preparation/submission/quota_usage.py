@@ -1,7 +1,5 @@
 """Read the usage of quotas, and wait until the quota controller has freed it."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 from fractions import Fraction

@@ -3,8 +3,6 @@
 For example, Pod Security refuses the lab's ``hostNetwork``, and a policy that lists registries refuses its image.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from contextlib import ExitStack
 from copy import deepcopy

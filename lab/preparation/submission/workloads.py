@@ -4,8 +4,6 @@ For a Deployment, those are the Deployment as the administrator, its ReplicaSet 
 pod as the ReplicaSet controller. The lab then creates one pod without an owner.
 """
 
-from __future__ import annotations
-
 import json
 from dataclasses import dataclass, replace
 from http import HTTPStatus

@@ -1,7 +1,5 @@
 """The rows of a summary's first table: the effects of the claims and, for the article's pods, the article's values."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """The sentences that compare results with the article: where they disagree, and how the setup differs."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from lab.claims.expressions import evaluate_condition

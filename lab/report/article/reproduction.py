@@ -1,7 +1,5 @@
 """Say which of the article's five findings were reproduced. Only the verdicts of the bundled claims decide."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence, Set
 from dataclasses import dataclass
 

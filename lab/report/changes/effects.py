@@ -1,7 +1,5 @@
 """Decide what a changed quantity does to its pod, and what it has in common with the same change in other pods."""
 
-from __future__ import annotations
-
 import enum
 import re
 from collections.abc import Iterator

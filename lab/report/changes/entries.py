@@ -4,8 +4,6 @@ Two pods whose ``cpu.weight`` goes from 1 to 4 and from 1 to 20 share an entry, 
 falls has another. If a pod also gets another class, its weight is listed under that class.
 """
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Iterable, Sequence
 from dataclasses import dataclass
 from statistics import median
@@ -171,7 +169,7 @@ def read_numbers(change: Change) -> tuple[float | None, float | None]:
 def _read_number(points: Sequence[Point], is_answer: bool) -> float | None:
     try:
         numbers = [float(parse_quantity(point)) for point in points] if is_answer else get_numbers(points)
-    except (ParseError, OverflowError):
+    except ParseError, OverflowError:
         return None
     return median(numbers) if numbers else None
 

@@ -1,7 +1,5 @@
 """Lay out entries as lines: briefly, with one example for each, or with every pod and the whole of both values."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import NamedTuple

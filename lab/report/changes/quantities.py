@@ -1,7 +1,5 @@
 """One value on both sides of a comparison, and whether it has changed."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 from statistics import median

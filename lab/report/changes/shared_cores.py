@@ -8,8 +8,6 @@ Confinement to one core also changes times. It can make a node twice as fast, or
 The effect of timer slack is within these bounds.
 """
 
-from __future__ import annotations
-
 import bisect
 from collections.abc import Iterable, Sequence
 from contextlib import suppress

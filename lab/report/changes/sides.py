@@ -1,7 +1,5 @@
 """One side of `lab diff`: the values of stored attempts, or those of a TOML file of published values."""
 
-from __future__ import annotations
-
 import ast
 from collections.abc import Mapping, Sequence, Set
 from dataclasses import dataclass, field, replace

@@ -1,7 +1,5 @@
 """The pod or other object that a change is about, and where its manifest is."""
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Callable, Sequence

@@ -1,7 +1,5 @@
 """Say in words what an entry is about. All facts come from its changes."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from itertools import takewhile

@@ -3,8 +3,6 @@
 Cells are matched exactly, or else by minor version and feature gates. Two single cells are always compared.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 from itertools import product

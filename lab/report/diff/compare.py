@@ -3,8 +3,6 @@
 Each side is a set of stored attempts or a TOML file of published values, like ``results/published.toml``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from itertools import chain

@@ -1,7 +1,5 @@
 """Resolve the two arguments of `lab diff` to sides."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace

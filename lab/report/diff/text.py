@@ -1,7 +1,5 @@
 """The text of `lab diff`: what happens to which pods, and then what was compared."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path

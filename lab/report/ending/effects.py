@@ -1,7 +1,5 @@
 """The closing table: a line for each effect, and a column for each version or for versions that agree."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Tell, in the closing table, what a run has just measured from what was there before."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Word the result of one attempt in one line, for the moment at which its stage ends."""
 
-from __future__ import annotations
-
 import textwrap
 from collections.abc import Sequence
 

@@ -1,7 +1,5 @@
 """Build the result tables that `lab summary` and every run print, including a quick run."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from itertools import product
 

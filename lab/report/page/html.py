@@ -1,7 +1,5 @@
 """Render the results as one script-free HTML file in which every value links to its line of raw output."""
 
-from __future__ import annotations
-
 import functools
 import re
 from collections.abc import Sequence

@@ -1,10 +1,7 @@
 """The blocks of which a summary consists. Their texts have the markup of :mod:`lab.core.markdown`."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from typing import TypeAlias
 
 from lab.report.analysis import Analysis
 from lab.report.article.findings import FindingRow
@@ -99,6 +96,6 @@ class Collapsed:
     blocks: Sequence[Block]
 
 
-Block: TypeAlias = (
+type Block = (
     Heading | Paragraph | Bullets | Code | Notes | TextTable | Grid | Effects | Chart | LinkedValues | Collapsed
 )

@@ -1,7 +1,5 @@
 """Keep the charts next to the summary current. Drawing one takes longer than all the rest of a summary."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from pathlib import Path
 

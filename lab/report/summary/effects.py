@@ -1,7 +1,5 @@
 """The table of effects that opens a summary. Its Markdown, its page and its picture all show these blocks."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from lab.core.model import Cell

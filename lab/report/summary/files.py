@@ -1,7 +1,5 @@
 """Write the reports that are kept next to the results: ``summary.md``, its charts and ``upgrade.md``."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Sequence
 

@@ -1,7 +1,5 @@
 """Keep a user's file that has the name of a report, such as a hand-written ``results/summary.md``."""
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Callable
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Lay out the summary deterministically: the answer, its evidence, then other results."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Render the blocks of the summary as ``results/summary.md``."""
 
-from __future__ import annotations
-
 import html
 from collections.abc import Iterable, Sequence
 

@@ -1,7 +1,5 @@
 """The sections of a summary with which a reader can repeat the experiment: its prediction, and its method."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 from pathlib import Path, PurePosixPath

@@ -1,7 +1,5 @@
 """Render the stages' charts inline for the HTML report, and their charts and tables as files."""
 
-from __future__ import annotations
-
 import importlib.resources
 import io
 import re

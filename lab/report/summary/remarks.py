@@ -1,7 +1,5 @@
 """The lines of a summary about failed claims, the notes of stages, the environment and excluded attempts."""
 
-from __future__ import annotations
-
 from lab.core.markdown import protect
 from lab.core.model import Cell, Verdict
 from lab.report.analysis import Analysis

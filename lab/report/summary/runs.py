@@ -1,7 +1,5 @@
 """Find the newest run by the start times in the stamps, and tell its results from those of earlier runs."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import UTC, datetime
 

@@ -1,7 +1,5 @@
 """What the components themselves reported: their feature gates, and the kubelet's ranking for eviction."""
 
-from __future__ import annotations
-
 from lab.core.formatting import group_pairs
 from lab.kubernetes.node_facts import parse_feature_gates
 from lab.parsers.kubelet_log import RANKING

@@ -1,7 +1,5 @@
 """Tables of several versions, and how they are split to fit a page."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace

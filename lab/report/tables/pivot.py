@@ -1,11 +1,9 @@
 """Merge the tables that a stage describes for each version into grids, in which versions that agree appear once."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from itertools import chain
-from typing import TypeVar, get_args
+from typing import get_args
 
 from lab.claims.language import STAND_IN
 from lab.claims.walk import list_words
@@ -23,7 +21,6 @@ from lab.report.versions import name_cells
 from lab.results.reading import Reading
 from lab.stages.common.values.tables import UNKNOWN, Entry, Section, Table
 
-Key = TypeVar("Key")
 Row = tuple[str, ...]
 ALL_VERSIONS = "all"
 SHARED_CORES = "A difference in time need not come from the version, because nodes can share cores"
@@ -221,7 +218,7 @@ def _put_versions_in_rows(grid: Grid, entries: Mapping[Cell, Sequence[Entry]], k
     return replace(grid, columns=columns)
 
 
-def _group_agreeing(by_cell: Mapping[Cell, Mapping[Key, Entry]]) -> list[list[Cell]]:
+def _group_agreeing[Key](by_cell: Mapping[Cell, Mapping[Key, Entry]]) -> list[list[Cell]]:
     """Group the cells so that any two of a group agree in every entry."""
 
     def agree(first: Mapping[Key, Entry], second: Mapping[Key, Entry]) -> bool:
@@ -255,7 +252,7 @@ def _separate_gates(groups: Sequence[Sequence[Cell]]) -> list[list[Cell]]:
     return sorted(parts, key=lambda cells: cells[0].changes)
 
 
-def _merge_entries(versions: Sequence[Mapping[Key, Entry]]) -> dict[Key, Entry]:
+def _merge_entries[Key](versions: Sequence[Mapping[Key, Entry]]) -> dict[Key, Entry]:
     """Merge the entries of versions that agree. Measurements become a range, and only a common tone remains."""
     merged = {}
     for key, first in versions[0].items():

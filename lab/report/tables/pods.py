@@ -1,7 +1,5 @@
 """The requests and limits of the measured pods, from the pod lists in the raw output, and their loads."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from typing import Any

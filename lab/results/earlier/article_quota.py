@@ -1,7 +1,5 @@
 """Recognize a measurement that had the article's quota beside one of the user, where the lab now omits it."""
 
-from __future__ import annotations
-
 from lab.experiment.model import Experiment
 from lab.results.store import Attempt
 from lab.stages.quota import has_default_quota

@@ -1,7 +1,5 @@
 """Read the revisions of CLAIM.md from Git, for attempts that do not record which claims existed."""
 
-from __future__ import annotations
-
 import functools
 import os
 from dataclasses import dataclass

@@ -3,8 +3,6 @@
 Attempts of 0.9.0 and earlier do not record the text, so an unusual ``when`` of theirs must be in the Git history.
 """
 
-from __future__ import annotations
-
 import functools
 import itertools
 import re

@@ -4,8 +4,6 @@ For example, today's lab measures a pod again if there was clearly more CPU stea
 releases of the lab accepted the first measurement.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from lab.claims.judge import MALFORMED

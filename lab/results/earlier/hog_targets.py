@@ -1,7 +1,5 @@
 """Find old eviction measurements in which the hog, the process that fills the node, took too little memory."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 from lab.claims.judge import MALFORMED

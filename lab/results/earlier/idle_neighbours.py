@@ -3,8 +3,6 @@
 The measurement itself does not show that line, so this is decided from today's file.
 """
 
-from __future__ import annotations
-
 from lab.core.model import sha256_text
 from lab.experiment.model import Experiment
 from lab.results.store import Attempt

@@ -1,7 +1,5 @@
 """How earlier releases rendered manifests."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Container, Iterator, Mapping
 from pathlib import Path
 from typing import Any
@@ -52,7 +50,7 @@ def read_with_pyyaml(text: SourceText, file: str) -> Iterator[Item | Problem]:
         return read(text, file)
     try:
         documents = list(yaml.load_all(text.text, Loader=yaml.CSafeLoader))
-    except (yaml.YAMLError, ValueError):
+    except yaml.YAMLError, ValueError:
         return read(text, file)
     entries = expand_lists(text, documents)
     return (Item(value=value, file=file, kind=kind) for _, _, value, kind in entries if isinstance(value, dict))

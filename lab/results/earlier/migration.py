@@ -8,8 +8,6 @@ A stored measurement is never changed, so the answer goes into a ``claims.json``
 you delete that file, the lab works out the answer again.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 from collections.abc import Iterable

@@ -4,8 +4,6 @@ Such a stamp hashes a manifest together with a comment for each moved object, su
 ``# LimitRange: None`` for one that was left out. It has no entry for the namespaces.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import product
 from typing import Any

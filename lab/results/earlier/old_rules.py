@@ -12,8 +12,6 @@ Data that an earlier release did not record needs no rule, but limits what the l
 * Without a record of the order of the pods, reordering them is not noticed as a change.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 
 from lab.core.model import Raw

@@ -1,7 +1,5 @@
 """Read manifests by PyYAML's rules, as releases up to 0.19.0 did. That only serves to recognize what they stored."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection, Iterator
 from functools import lru_cache
@@ -61,7 +59,7 @@ def changes_values(text: str) -> bool:
     try:
         documents = [document for document in yaml.load_all(text, Loader=yaml.CSafeLoader) if document is not None]
         as_json = json.loads(json.dumps(documents))
-    except (yaml.YAMLError, TypeError, ValueError):
+    except yaml.YAMLError, TypeError, ValueError:
         return True
     written = load_documents(text)
     return as_json != written or load_documents(yaml.safe_dump_all(documents)) != written
@@ -72,5 +70,5 @@ def changes_patch(body: str) -> bool:
     try:
         written = load_documents(body)
         return [json.loads(json.dumps(yaml.safe_load(body)))] != written
-    except (yaml.YAMLError, TypeError, ValueError):
+    except yaml.YAMLError, TypeError, ValueError:
         return True

@@ -1,7 +1,5 @@
 """An experiment that renders its manifests as an earlier release did. It only serves to recognize their stamps."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, fields
 from typing import Any

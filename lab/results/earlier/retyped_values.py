@@ -4,8 +4,6 @@ Releases up to 0.19.0 read and wrote manifests by PyYAML's rules, which are not 
 ``ACCEPT_EULA: "Y"`` as ``true``. Such a manifest now renders differently, although nobody has edited it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

@@ -7,8 +7,6 @@ measurements, but this change does not affect any other measurement.
 A change that affects every measurement of a stage is not listed here; it increments the stage's version instead.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import cache

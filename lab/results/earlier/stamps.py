@@ -4,8 +4,6 @@ This module recovers settings that old measurements did not record, such as whic
 updates the hashes of pod manifests that the lab now renders differently.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any

@@ -3,8 +3,6 @@
 For example, a LimitRange from another namespace applied to the pod, or the pod's ConfigMap was missing.
 """
 
-from __future__ import annotations
-
 import re
 
 from lab.claims.judge import PROBLEM

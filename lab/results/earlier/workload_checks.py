@@ -1,7 +1,5 @@
 """Find the measurements of releases up to 0.19 that could differ because only the pod of a workload was submitted."""
 
-from __future__ import annotations
-
 import re
 
 from lab.experiment.model import Experiment

@@ -48,8 +48,6 @@ A manifest's digest also changes if a release renders the same file differently.
 that the file is unchanged, so :func:`compare` lists the manifest under ``release`` and not under ``inputs``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Any

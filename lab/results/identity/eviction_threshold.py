@@ -4,8 +4,6 @@ The lab chooses the threshold unless cases.toml sets ``evictionHard``. Measureme
 chose it. So a result that was measured with the lab's 2Gi stays current if the user then writes ``2Gi`` or ``2048Mi``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

@@ -5,8 +5,6 @@ setups therefore get separate tables. If a version is measured again with the sa
 replaces the older one, whatever its setup.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 from lab.kubernetes.node_facts import KERNEL_LACKS

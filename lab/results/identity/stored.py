@@ -1,7 +1,5 @@
 """Work out with which inputs and on which node a stored measurement was made, and what has changed since."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The pods and the node at one moment of a stage, as far as they tell whether a stand-in of the lab mattered."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field

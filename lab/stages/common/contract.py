@@ -4,13 +4,9 @@ Only ``Stage.collect`` does I/O. It saves the raw output unparsed, so the lab ca
 CLAIM.md against a stored measurement, without a node.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence, Set
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, Generic, Literal
-
-from typing import TypeVar
+from typing import TYPE_CHECKING, Any, Literal
 
 from lab.core.model import Cell, Raw, Stamp, sha256_text
 from lab.core.node_scripts import hash_scripts
@@ -26,8 +22,6 @@ if TYPE_CHECKING:
     from matplotlib.axes import Axes
 
     from lab.stages.common.collecting.context import StageContext
-
-ObservationT = TypeVar("ObservationT", default=Any)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -54,7 +48,7 @@ class Setup:
 
 
 @dataclass(frozen=True, kw_only=True)
-class Disturbance(Generic[ObservationT]):
+class Disturbance[ObservationT = Any]:
     """An influence from outside the node, such as CPU steal time, that changed the measured values.
 
     The size of the influence is known only within bounds. So ``alternatives`` lists several sets of values that an
@@ -78,7 +72,7 @@ class Disturbance(Generic[ObservationT]):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Stage(StagePods, Generic[ObservationT]):
+class Stage[ObservationT = Any](StagePods):
     """One kind of measurement, such as ``cpu``. ``contributing/stages.md`` has a complete example.
 
     A stage needs ``name``, ``pods`` and the required fields below. All other fields have defaults.

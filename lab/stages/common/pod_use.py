@@ -4,8 +4,6 @@ The lab uses this declaration for `lab plan`, to check the pod names in CLAIM.md
 on a stand-in.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any

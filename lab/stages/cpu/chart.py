@@ -1,7 +1,5 @@
 """The chart of the cpu stage."""
 
-from __future__ import annotations
-
 import textwrap
 from collections.abc import Sequence
 from typing import Any

@@ -3,8 +3,6 @@
 The user can set that number for a pod with ``busy`` in cases.toml. Otherwise the stage uses a default.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any

@@ -1,7 +1,5 @@
 """Parse the raw output of the cpu stage, and select one valid measurement (window) per pod and repetition."""
 
-from __future__ import annotations
-
 import json
 import re
 import statistics

@@ -1,7 +1,5 @@
 """Predict the CPU cores that a pod receives beside a neighbour, from their weights, busy processes and limits."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping
 from dataclasses import dataclass

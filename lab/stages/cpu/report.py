@@ -1,7 +1,5 @@
 """The tables and notes of the cpu stage."""
 
-from __future__ import annotations
-
 import statistics
 from collections.abc import Iterator, Sequence
 from dataclasses import replace

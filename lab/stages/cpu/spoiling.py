@@ -1,7 +1,5 @@
 """Abort a CPU measurement as soon as the load of other programs on this machine has made it invalid."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress

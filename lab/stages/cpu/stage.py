@@ -7,8 +7,6 @@ Invalid windows are measured again at the end. A pod is also measured again if i
 another pod.
 """
 
-from __future__ import annotations
-
 import enum
 import json
 import math

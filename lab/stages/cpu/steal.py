@@ -4,8 +4,6 @@ Some kernels count stolen time as part of a pod's CPU usage, and others do not. 
 CLAIM.md against both the measured usage and the estimate. A claim that passes one check and fails the other is UNKNOWN.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Declare the cpu stage's values for CLAIM.md, reports and exports: each pod's cores, and the ratio between pods."""
 
-from __future__ import annotations
-
 import statistics
 from collections.abc import Callable
 from dataclasses import replace

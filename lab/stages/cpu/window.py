@@ -3,8 +3,6 @@
 The limits for a valid window were fixed in advance, and none depends on the CPU share that the pod received.
 """
 
-from __future__ import annotations
-
 import itertools
 import json
 import statistics

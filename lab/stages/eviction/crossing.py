@@ -4,8 +4,6 @@ The lab fills the node's memory until the kernel's MemAvailable falls to a targe
 according to its own figure, ``memory.available``. The two are computed differently, and either can be the higher one.
 """
 
-from __future__ import annotations
-
 import math
 import statistics
 from collections.abc import Mapping, Sequence

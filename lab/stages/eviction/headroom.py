@@ -3,11 +3,8 @@
 The check uses the kubelet's ``availableBytes``, which counts active page cache as used, unlike MemAvailable.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
-from typing import TypeVar
 
 from lab.core.model import CommandError, NodeError, ParseError, WaitTimeout
 from lab.kubernetes.client.kubectl import parse_object
@@ -19,7 +16,6 @@ from lab.parsers.pods import ListedPod
 from lab.stages.common.collecting.context import StageContext, poll
 from lab.stages.eviction.threshold import select_threshold
 
-T = TypeVar("T")
 SAMPLE_S = 45.0
 """How long to wait for the kubelet to sample the node's memory again. It does so every 10 to 20 seconds."""
 
@@ -46,7 +42,7 @@ class Headroom:
         )
 
 
-def wait_for_sample(
+def wait_for_sample[T](
     ctx: StageContext, read: Callable[[pressure.NodeMemorySample], T], is_enough: Callable[[T], bool]
 ) -> tuple[T, str]:
     """Read the node's memory figures from the kubelet's stats summary. Return them, and the text of the summary.

@@ -1,7 +1,5 @@
 """Run the hog, a process that fills the node's memory, and save what the kubelet and the kernel did meanwhile."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from contextlib import suppress

@@ -1,11 +1,8 @@
 """Parse the results of the eviction stage, and combine the values of its repetitions."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from typing import TypeVar
 
 from lab.core.model import Raw
 from lab.stages.eviction.repetition import Repetition, parse_repetition, shorten_names
@@ -109,10 +106,7 @@ def explain_missing(evictions: Evictions) -> str:
     return ""
 
 
-T = TypeVar("T")
-
-
-def require_all(samples: Sequence[T | None]) -> list[T] | None:
+def require_all[T](samples: Sequence[T | None]) -> list[T] | None:
     """Return ``samples`` (one value per repetition) as a list, or None if it is empty or contains None."""
     known = [value for value in samples if value is not None]
     return known if known and len(known) == len(samples) else None

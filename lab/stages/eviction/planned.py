@@ -1,7 +1,5 @@
 """Predict, before a node boots, how the kubelet will rank the eviction stage's pods at the sizes in cases.toml."""
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Iterable, Sequence

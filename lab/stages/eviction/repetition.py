@@ -1,7 +1,5 @@
 """Parse one repetition of the eviction stage, in which the kubelet evicts every pod that is not critical."""
 
-from __future__ import annotations
-
 import dataclasses
 import itertools
 import json

@@ -1,7 +1,5 @@
 """The tables and notes of the eviction stage."""
 
-from __future__ import annotations
-
 import dataclasses
 import statistics
 from collections.abc import Sequence

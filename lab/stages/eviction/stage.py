@@ -5,8 +5,6 @@ the times of the evictions come from the kubelet's log. The order is compared wi
 such as "by QoS class" or "by usage over request".
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """Choose the kubelet's eviction threshold for ``memory.available``, and how far below it to push available memory."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass

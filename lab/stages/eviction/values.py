@@ -1,7 +1,5 @@
 """Declare the eviction stage's values for CLAIM.md, reports and exports, such as the eviction order and times."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from lab.stages.common.values.declarations import (

@@ -1,7 +1,5 @@
 """Wait until the kubelet reports the full working set of every pod, because the eviction ranking depends on it."""
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Mapping, Sequence
 from contextlib import suppress

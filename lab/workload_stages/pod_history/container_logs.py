@@ -1,7 +1,5 @@
 """Parse the logs of containers, and the values that they print as ``NAME=value``."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass

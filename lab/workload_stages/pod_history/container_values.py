@@ -1,7 +1,5 @@
 """The values of a container in the watch and steps stages, each with the starvation that can decide it."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from operator import attrgetter
 

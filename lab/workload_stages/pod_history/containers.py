@@ -1,7 +1,5 @@
 """The record of a container that the watch and steps stages share."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import NamedTuple

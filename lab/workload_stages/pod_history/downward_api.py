@@ -3,8 +3,6 @@
 Source: ``defaultPodLimitsForDownwardAPI`` in pkg/kubelet/kubelet_resources.go.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import Any
 

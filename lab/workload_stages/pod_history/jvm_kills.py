@@ -1,7 +1,5 @@
 """Recognize the OOM kill of a JVM that may not have seen its limit, because of the node's kernel."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterable

@@ -1,7 +1,5 @@
 """Decide whether a starved node may have caused a container's failed probes or slow start."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from lab.kubernetes.client.status import ContainerStatus

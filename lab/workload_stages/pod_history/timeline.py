@@ -3,8 +3,6 @@
 Times are Unix times. Those from logs have microseconds; those from the API are rounded down to seconds.
 """
 
-from __future__ import annotations
-
 import re
 import sys
 from collections.abc import Hashable, Iterator, Mapping, Sequence

@@ -4,8 +4,6 @@ A pod took part if it was evicted, ranked, preempted or OOM-killed in the step, 
 awaited a restart. A pod of which the attempt has no record is never called absent.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 

@@ -1,7 +1,5 @@
 """Execute the actions of steps."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 from contextlib import nullcontext

@@ -1,7 +1,5 @@
 """The answer to a step's action, and how it follows from the output of kubectl."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 from dataclasses import dataclass

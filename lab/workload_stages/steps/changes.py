@@ -1,7 +1,5 @@
 """Assign the stored changes of the pods to the steps in which they happened."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 

@@ -1,7 +1,5 @@
 """The chart of the steps stage: a timeline of each pod on each version, with the steps marked."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from itertools import pairwise

@@ -1,7 +1,5 @@
 """The general actions: ``exec`` runs any command, and ``patch`` sends any patch."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from dataclasses import replace

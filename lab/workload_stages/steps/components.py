@@ -1,7 +1,5 @@
 """The actions that restart the kubelet, containerd or the API server while pods run."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Fill the record of a container from a snapshot and the timeline up to it."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial

@@ -3,8 +3,6 @@
 The body of a patch and the command of an ``exec`` can hold credentials, so only their targets and fields are named.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 

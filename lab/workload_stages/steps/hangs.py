@@ -1,7 +1,5 @@
 """Leave the starved pods out of the stored text about the stuck pods of a step."""
 
-from __future__ import annotations
-
 import re
 
 from lab.core.partial_text import Part, UnknownPart, build_text, find_unknown_part

@@ -1,7 +1,5 @@
 """Start and stop the memory hog of the ``press`` and ``release`` steps."""
 
-from __future__ import annotations
-
 import json
 from itertools import takewhile
 

@@ -1,7 +1,5 @@
 """Apply, delete and find the objects other than pods that a step names."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 

@@ -1,7 +1,5 @@
 """Parse the raw output of the steps stage: the response to every step and the snapshot after it."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace

@@ -1,7 +1,5 @@
 """Say in a few words what happened in a step, without times, so that versions which behave alike share a column."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from lab.core.formatting import count, group_pairs

@@ -1,7 +1,5 @@
 """The events of one pod in one step as claims read them, and the kinds about which the evidence leaves a doubt."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass

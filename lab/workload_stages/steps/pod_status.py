@@ -1,7 +1,5 @@
 """The whole stored status of a pod, as claims read it."""
 
-from __future__ import annotations
-
 import functools
 import tomllib
 from collections.abc import Mapping, Set

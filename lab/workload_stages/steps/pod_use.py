@@ -1,7 +1,5 @@
 """The pods that the steps create, and those whose survival the hog decides."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Collection, Mapping, Sequence

@@ -9,8 +9,6 @@ became_ready`` is then still true if the change was seen, but ``'web' not in bec
 come from logs, Events and lasting states are not affected.
 """
 
-from __future__ import annotations
-
 import json
 import logging
 import re

@@ -1,7 +1,5 @@
 """Recognize a patch of a workload that the lab has replaced by one of its pods. That workload does not exist."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 
 from lab.manifest.owners import is_workload_resource

@@ -1,7 +1,5 @@
 """The tables and notes of the steps stage."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence, Set
 from dataclasses import replace
 from functools import partial

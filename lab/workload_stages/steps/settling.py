@@ -1,7 +1,5 @@
 """Decide whether pods have settled: their last change has been applied, or is blocked for a lasting reason."""
 
-from __future__ import annotations
-
 import re
 import time
 from collections.abc import Mapping, Sequence

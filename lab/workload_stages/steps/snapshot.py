@@ -1,7 +1,5 @@
 """Save the state of the pods and the node after a step, and the logs since the previous one."""
 
-from __future__ import annotations
-
 from lab.experiment.model import Experiment
 from lab.experiment.schema import NAMESPACE, Step
 from lab.nodes.host import Command

@@ -5,8 +5,6 @@ any other timeout, that step and all later ones are unknown: the node may only h
 if a component exits or the connection is lost; see :mod:`lab.runner.step_checks`.
 """
 
-from __future__ import annotations
-
 import json
 import time
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Follow the pods through the steps, to tell in which steps a stand-in of the lab mattered."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 

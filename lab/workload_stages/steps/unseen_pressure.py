@@ -1,7 +1,5 @@
 """Recognize a ``press`` that took only MemAvailable below the threshold. No pod has then survived a shortage."""
 
-from __future__ import annotations
-
 from lab.core.formatting import MIB
 from lab.core.model import JSON, Raw
 from lab.kubernetes.kubelet.pressure import THRESHOLDS, parse_threshold_mib

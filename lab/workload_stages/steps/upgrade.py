@@ -1,7 +1,5 @@
 """Tabulate the pods along an upgrade path."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 
 from lab.core.markdown import escape, table

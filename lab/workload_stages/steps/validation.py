@@ -1,7 +1,5 @@
 """Find the steps that match the schema but cannot be executed, before a node boots."""
 
-from __future__ import annotations
-
 from lab.core.formatting import group_pairs
 from lab.core.model import LabError, UsageError
 from lab.experiment.model import Experiment

@@ -1,7 +1,5 @@
 """Choose the values of the steps stage that get a row: those that a step changed, and those that a claim reads."""
 
-from __future__ import annotations
-
 from collections.abc import Set
 
 from lab.parsers.node import FILES

@@ -1,7 +1,5 @@
 """The values of the steps stage. The repetition of a value is the number of its step."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from typing import Any

@@ -1,7 +1,5 @@
 """The conditions that a step can wait for."""
 
-from __future__ import annotations
-
 import re
 import time
 from collections.abc import Callable, Mapping

@@ -1,7 +1,5 @@
 """Validate the experiment, run the pods and save what happened. A window is one group of pods in one repetition."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Mapping, Sequence
 from typing import Protocol

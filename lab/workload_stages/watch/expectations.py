@@ -1,7 +1,5 @@
 """What the controller of a workload expects of its pod. The lab runs the pod without that controller."""
 
-from __future__ import annotations
-
 import enum
 import math
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """Record how the status of each pod changes. A single status has only the last two instances of a container."""
 
-from __future__ import annotations
-
 import json
 from collections import Counter
 from collections.abc import Iterable

@@ -1,7 +1,5 @@
 """What the watch stage saw of pods and their containers."""
 
-from __future__ import annotations
-
 import enum
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field

@@ -6,8 +6,6 @@ although each of its containers is fine, because its Ready condition is False::
     migrate: exited with code 0     proxy: running and ready     ->  NOT_READY, with KEPT_RUNNING for proxy
 """
 
-from __future__ import annotations
-
 import enum
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """Parse the raw output of the watch stage."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping, Sequence
 from dataclasses import replace

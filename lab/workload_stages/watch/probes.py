@@ -1,7 +1,5 @@
 """Tell from a ready container's events whether its probes pass. The kubelet reports only their failures."""
 
-from __future__ import annotations
-
 import enum
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Delete the pods that still run after a watch, and read from the timeline how their containers stopped."""
 
-from __future__ import annotations
-
 import json
 import time
 from collections.abc import Mapping, Sequence, Set

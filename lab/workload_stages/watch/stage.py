@@ -1,7 +1,5 @@
 """The watch stage: run pods with their own images, and report how their containers fare."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """The values of the watch stage. A lower bound is missing, and so is whatever may be an invalid timing."""
 
-from __future__ import annotations
-
 import itertools
 import statistics
 from collections.abc import Mapping, Sequence

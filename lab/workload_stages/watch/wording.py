@@ -1,7 +1,5 @@
 """Put the outcome of a pod into words. Nothing reads these words back."""
 
-from __future__ import annotations
-
 import itertools
 from typing import assert_never
 

@@ -1,7 +1,5 @@
 """Read the runners with the Kubernetes executor from a GitLab Runner configuration."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Combine runner configurations with the pods, workloads and LimitRanges that were read next to them."""
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace

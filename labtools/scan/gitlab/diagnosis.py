@@ -1,7 +1,5 @@
 """Diagnose a GitLab Runner by its job pod. Both answers need evidence; everything else is "possibly"."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Read and apply GitLab Runner's ``pod_spec`` patches, as far as they concern resources."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
@@ -90,7 +88,7 @@ def _read_patch(table: Mapping[str, Any], number: int) -> PodSpecPatch:
     text = str(table.get("patch", ""))
     try:
         patch = load_limited(text)
-    except (yaml.YAMLError, RecursionError, ValueError):
+    except yaml.YAMLError, RecursionError, ValueError:
         patch = None
     if isinstance(patch, list) and all(isinstance(operation, dict) for operation in patch):
         return _read_json_patch(title, patch)

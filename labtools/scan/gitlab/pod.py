@@ -1,7 +1,5 @@
 """Build the job pod of a GitLab Runner configuration, and record what the configuration leaves open."""
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass

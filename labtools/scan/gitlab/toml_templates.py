@@ -1,7 +1,5 @@
 """Parse TOML that may contain Helm, Jinja or Terraform template syntax."""
 
-from __future__ import annotations
-
 import re
 import tomllib
 from typing import Any

@@ -1,7 +1,5 @@
 """Say what the search for one limit has found, and why."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence, Set
 
 from lab.core.formatting import format_size

@@ -1,7 +1,5 @@
 """What keeps a limit from being raised: the LimitRanges of its pod, and the memory of the node."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass

@@ -14,8 +14,6 @@ The *floor* is the highest limit that was too low, here 181Mi. The bisection end
 third, is not above the floor. Had the failure not come back, 128Mi would have been tried again, as a *control*.
 """
 
-from __future__ import annotations
-
 import enum
 import math
 from collections.abc import Sequence

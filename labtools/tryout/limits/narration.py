@@ -1,7 +1,5 @@
 """Say what happened in a round, and what is tried next."""
 
-from __future__ import annotations
-
 from labtools.tryout.limits.choice import NO_LIMIT, Purpose, Trial, TrialOutcome
 from labtools.tryout.limits.search import Search, is_cut_short
 from labtools.tryout.limits.state import SearchStatus

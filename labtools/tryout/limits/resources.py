@@ -1,7 +1,5 @@
 """Turn the limits of a search into the ``resources`` of a pod spec."""
 
-from __future__ import annotations
-
 import copy
 import math
 from collections.abc import Mapping

@@ -9,8 +9,6 @@ If a container is still starting or growing at the end of a round, the rounds be
 that has not completed gets no limit. Beside a Service it may be a client, so no running container gets one then.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from dataclasses import replace

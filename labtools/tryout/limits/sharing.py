@@ -1,7 +1,5 @@
 """Give every container its limit for the next round, although they share a node and may depend on each other."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Mapping, Sequence
 

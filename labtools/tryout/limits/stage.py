@@ -1,7 +1,5 @@
 """The variants of the watch stage that `lab try` runs: with memory samples, a shutdown, or a search for limits."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict, replace

@@ -1,7 +1,5 @@
 """Where the search for one limit stands."""
 
-from __future__ import annotations
-
 import enum
 from dataclasses import dataclass, field
 

@@ -1,7 +1,5 @@
 """Read from a round what became of each container, and of each pod with a pod-level limit."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from typing import NamedTuple

@@ -3,8 +3,6 @@
 Advice needs evidence for its cause. An indication without any gets none, and the log of the failed instance follows it.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """Print the commands that run all pods of a workload under its controller, where one pod does not answer for them."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Sequence
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The measurements of a container as cells of a table, and whether versions differ in them."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Hashable, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Print the cgroup settings and CPU shares that `lab try` measured."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 from lab.core.formatting import MIB, format_gib, group_pairs

@@ -1,7 +1,5 @@
 """The notes of `lab try --real-images` on what the lab changed, and on the node."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 

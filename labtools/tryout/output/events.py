@@ -1,7 +1,5 @@
 """Select the events of a pod that still matter at the end of its watch."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from lab.parsers.events import Probe

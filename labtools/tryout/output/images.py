@@ -1,7 +1,5 @@
 """`lab try --real-images`: print a row for each container, what became of each workload, and the limits of that."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """`lab try --real-images --find-limit`: print the rounds of the search, and the limits that were tested."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence, Set
 from dataclasses import replace
 from itertools import groupby

@@ -1,7 +1,5 @@
 """Select the log that can explain a failure, and print its end."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from itertools import groupby
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """What `lab try` measured of one pod on each version."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 

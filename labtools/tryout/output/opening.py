@@ -1,7 +1,5 @@
 """Print the answer with which `lab try` opens: that of the API servers and of the nodes together."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 

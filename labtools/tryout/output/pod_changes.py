@@ -1,7 +1,5 @@
 """How the measured pods of `lab try` change from each version to the next."""
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from itertools import pairwise

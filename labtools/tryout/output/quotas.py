@@ -1,7 +1,5 @@
 """Print how much of each ResourceQuota the workloads of `lab try` use, and what that leaves out."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping, Sequence
 

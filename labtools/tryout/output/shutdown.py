@@ -1,7 +1,5 @@
 """`lab try --real-images`: say how a pod stopped when it was deleted, and what is known about a problem."""
 
-from __future__ import annotations
-
 from lab.parsers.starvation import Starvation
 from lab.rules.expected import SIDECAR
 from lab.rules.statuses import SIGKILL_EXIT_CODE

@@ -1,7 +1,5 @@
 """Name the substitutions of `lab try`: in full if they decide a value that is shown, and otherwise in one line."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence, Set
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """The table of `lab try --real-images`, with a row for each container."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 

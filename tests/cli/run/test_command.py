@@ -1,7 +1,5 @@
 """`lab run`: validation before the start, and exit codes."""
 
-from __future__ import annotations
-
 import json
 import re
 from decimal import Decimal

@@ -1,7 +1,5 @@
 """Downloads from a release server with faults."""
 
-from __future__ import annotations
-
 import hashlib
 import shutil
 import threading

@@ -1,7 +1,5 @@
 """Resolving versions and obtaining binaries."""
 
-from __future__ import annotations
-
 import gzip
 import hashlib
 import lzma

@@ -1,7 +1,5 @@
 """The persistent connection to an API server, against a small server on loopback."""
 
-from __future__ import annotations
-
 import json
 import threading
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer

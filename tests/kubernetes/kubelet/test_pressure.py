@@ -1,7 +1,5 @@
 """Waits for a node without memory pressure drop the page cache, and end early if memory stays short."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

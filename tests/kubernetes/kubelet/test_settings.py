@@ -1,7 +1,5 @@
 """Kubelet settings: the configured values, and those that the kubelet reports."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """Real clusters on real local nodes."""
 
-from __future__ import annotations
-
 import json
 from concurrent.futures import ThreadPoolExecutor
 

@@ -1,7 +1,5 @@
 """`lab try --keep` announces its node as `lab run` does."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.cli.run import test_command as harness

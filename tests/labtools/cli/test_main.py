@@ -1,7 +1,5 @@
 """The tools follow the conventions of the command line."""
 
-from __future__ import annotations
-
 import shutil
 
 import pytest

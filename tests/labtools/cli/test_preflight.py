@@ -1,7 +1,5 @@
 """No subcommand starts a local node on another system than Linux."""
 
-from __future__ import annotations
-
 import json
 import re
 

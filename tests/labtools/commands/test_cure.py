@@ -1,7 +1,5 @@
 """`lab cure`: its output fits the version, and `lab scan` recognises it."""
 
-from __future__ import annotations
-
 import tomllib
 
 import pytest

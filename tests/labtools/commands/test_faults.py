@@ -1,7 +1,5 @@
 """Internal errors and an installation without Dask."""
 
-from __future__ import annotations
-
 import importlib.metadata
 import json
 

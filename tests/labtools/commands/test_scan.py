@@ -1,7 +1,5 @@
 """`lab scan`: results, exit codes, output formats, GitLab runners and live clusters."""
 
-from __future__ import annotations
-
 import io
 import json
 import os

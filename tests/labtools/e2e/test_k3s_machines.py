@@ -1,7 +1,5 @@
 """`lab try` on a mock droplet."""
 
-from __future__ import annotations
-
 import shutil
 import time
 

@@ -1,7 +1,5 @@
 """`lab try --find-limit` on a node under QEMU."""
 
-from __future__ import annotations
-
 import json
 import re
 

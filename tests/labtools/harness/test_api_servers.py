@@ -1,7 +1,5 @@
 """The rules of the tools agree with real API servers."""
 
-from __future__ import annotations
-
 import json
 from collections import Counter
 from random import Random

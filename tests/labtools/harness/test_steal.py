@@ -1,7 +1,5 @@
 """What `lab try` says about CPU steal time."""
 
-from __future__ import annotations
-
 from unittest.mock import Mock
 
 from lab.stages.cpu import stage as cpu

@@ -1,7 +1,5 @@
 """`lab try`: pods in the shapes of real charts, from manifest to cgroups."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

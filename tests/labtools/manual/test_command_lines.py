@@ -1,7 +1,5 @@
 """The command lines of the last release's manual are accepted, and older spellings are never ignored."""
 
-from __future__ import annotations
-
 import functools
 import shlex
 from importlib import import_module

@@ -1,7 +1,5 @@
 """Shared helpers of the scan tests."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from lab.manifest.podspecs import search

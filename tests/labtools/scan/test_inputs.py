@@ -1,7 +1,5 @@
 """Real-world input files: their findings, and the problems reported for unreadable ones."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -1,7 +1,5 @@
 """A message in SARIF and Code Quality names the cause and the consequence, for every kind of finding."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """The text report: the order of the advice for runners, --details, and the result after a fix."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """The reason for a pod's QoS class, and the advice for reaching the next class."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 

@@ -1,7 +1,5 @@
 """`lab plan` against the mock API: the preflight requests, and the warning about the droplet size."""
 
-from __future__ import annotations
-
 import pytest
 
 from lab.cli.main import main

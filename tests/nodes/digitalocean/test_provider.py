@@ -1,7 +1,5 @@
 """Droplets on the mock API: behind a firewall from the start, and deleted afterwards, whatever the API does."""
 
-from __future__ import annotations
-
 import errno
 import json
 import signal

@@ -1,7 +1,5 @@
 """Choosing between the snapshot and a mirror, and finding the mirror in the APT sources of other machines."""
 
-from __future__ import annotations
-
 import hashlib
 import re
 import shutil

@@ -1,7 +1,5 @@
 """The restrictions and the deletion of local nodes, with scripts in place of QEMU and User-Mode Linux."""
 
-from __future__ import annotations
-
 import io
 import lzma
 import os

@@ -1,7 +1,5 @@
 """A node's processes are found by its folder, whichever process started them, and are killed with it."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from pathlib import Path

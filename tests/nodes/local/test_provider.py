@@ -1,7 +1,5 @@
 """Real local nodes: two in parallel, and deleted on every exit path, including `kill -9` of their owner."""
 
-from __future__ import annotations
-
 import signal
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """A pod that never fits next to the busy neighbour is rejected before a node boots."""
 
-from __future__ import annotations
-
 import pytest
 
 from lab.core.model import UsageError

@@ -1,7 +1,5 @@
 """The cpu stage on real captures and damaged copies of them."""
 
-from __future__ import annotations
-
 import itertools
 import re
 

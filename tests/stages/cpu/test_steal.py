@@ -1,7 +1,5 @@
 """Steal time never decides a CPU verdict: the stage collects from a simulated node, and its output is judged."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from contextlib import contextmanager

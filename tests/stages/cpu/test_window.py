@@ -1,7 +1,5 @@
 """One CPU window: its measurements, the limits at their boundaries, and malformed output."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from typing import Any

@@ -1,7 +1,5 @@
 """The validation of the eviction stage before a node boots."""
 
-from __future__ import annotations
-
 import pytest
 
 from lab.core.model import Cell, UsageError

@@ -1,7 +1,5 @@
 """What the eviction stage does before the hog starts: it frees memory, checks the headroom and explains a shortage."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from unittest.mock import Mock

@@ -1,7 +1,5 @@
 """Parsing one repetition of the eviction stage: order, times, available memory, OOM kills and critical pods."""
 
-from __future__ import annotations
-
 import json
 import re
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """The eviction stage on real captures and damaged copies of them."""
 
-from __future__ import annotations
-
 import dataclasses
 import json
 import re

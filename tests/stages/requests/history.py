@@ -32,10 +32,10 @@ class Entry:
     revision: int
     same_results: str = ""
 
-    def matches(self, other: "Entry") -> bool:
+    def matches(self, other: Entry) -> bool:
         return (self.transcript, self.stamp, self.changes) == (other.transcript, other.stamp, other.changes)
 
-    def may_follow(self, previous: "Entry") -> bool:
+    def may_follow(self, previous: Entry) -> bool:
         if self.transcript == previous.transcript or self.stamp != previous.stamp or self.same_results.strip():
             return True
         # A change sets apart only the attempts of earlier revisions.

@@ -37,7 +37,7 @@ def _summarize_input(stdin: str) -> str:
     try:
         objects = [obj for obj in yaml.safe_load_all(stdin) if obj]
         return ", ".join(f"{obj['kind']}/{obj['metadata']['name']}" for obj in objects)
-    except (yaml.YAMLError, KeyError, TypeError):
+    except yaml.YAMLError, KeyError, TypeError:
         return "text"
 
 

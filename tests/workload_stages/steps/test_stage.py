@@ -1,7 +1,5 @@
 """The steps stage: invalid steps are rejected before a node boots, and recreated pods are reported."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from unittest.mock import MagicMock

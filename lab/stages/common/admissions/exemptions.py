@@ -6,8 +6,6 @@ get the user's default PriorityClass. Without that priority, the user's pods cou
 Any other request of the lab is recognized by its field manager. That needs no configuration of the API server.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from lab.core.model import JSON

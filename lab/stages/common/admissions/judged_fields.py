@@ -1,7 +1,5 @@
 """Hash what only the API server's dry runs see: the workload around a pod, and the fields that the lab replaces."""
 
-from __future__ import annotations
-
 from lab.core.model import sha256_json
 from lab.experiment.model import Experiment
 from lab.stages.common.admissions.exemptions import has_admission_rules

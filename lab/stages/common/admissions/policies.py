@@ -1,7 +1,5 @@
 """Read what a stage's admission policies and webhooks apply to. Only the API server evaluates them."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """Read what `lab try` stored about ResourceQuotas: their usage, and whether Deployment rollouts fit into them."""
 
-from __future__ import annotations
-
 import json
 from contextlib import suppress
 from dataclasses import dataclass

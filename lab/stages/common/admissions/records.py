@@ -1,7 +1,5 @@
 """Read the stored server-side dry runs of the user's pods, and the lab's changes to those pods (substitutions)."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from contextlib import suppress

@@ -1,9 +1,6 @@
 """API requests with which stages find out whether pods are admitted, such as a Pod Security dry run."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
-from typing import TypeVar
 
 from lab.core.model import JSON
 from lab.experiment.namespaces import set_namespace
@@ -12,7 +9,6 @@ from lab.kubernetes.client.responses import list_reasons
 from lab.nodes.host import Completed, Deadline, wait_until
 from lab.rules.messages import POD_SECURITY_REFUSAL
 
-CompletedT = TypeVar("CompletedT", bound=Completed)
 NAMESPACE_NOT_READY = ("status unknown for quota", 'serviceaccount "default" not found')
 
 
@@ -29,7 +25,7 @@ def ask_pod_security(kubectl: Kubectl, pod: JSON, namespace: str) -> Completed |
     return response if response.exit_status and POD_SECURITY_REFUSAL in response.stderr else None
 
 
-def wait_for_namespace(create_pod: Callable[[], CompletedT]) -> CompletedT:
+def wait_for_namespace[CompletedT: Completed](create_pod: Callable[[], CompletedT]) -> CompletedT:
     """Call ``create_pod`` until the namespace is ready for pods, for up to 60 s, and return the last response.
 
     A new namespace rejects every pod until its default ServiceAccount exists and its quotas have a status.

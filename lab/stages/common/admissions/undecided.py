@@ -4,8 +4,6 @@ For example, a chart names no namespace, and another file has a LimitRange of ``
 the chart's pods its defaults, and ``-n lab`` does not. The files allow both meanings, so only the user can decide.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterable, Iterator, Sequence

@@ -1,7 +1,5 @@
 """Wait until the admission policies that a stage has applied take part in admission."""
 
-from __future__ import annotations
-
 import json
 
 from lab.experiment.schema import NAMESPACE

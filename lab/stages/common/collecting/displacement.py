@@ -4,8 +4,6 @@ This module does nothing if the experiment's pods write to disk. Their own page 
 pressure, so an eviction can be a real result of the experiment.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from contextlib import AbstractContextManager, nullcontext
 

@@ -4,8 +4,6 @@ node-scripts/pod_inside.py reads these values. It runs only if a pod has such va
 with the result.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Sequence
 

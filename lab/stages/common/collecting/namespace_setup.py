@@ -1,7 +1,5 @@
 """Prepare the namespaces of a stage for its pods, and remove what an earlier stage has left of its objects."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 
 from lab.core.model import JSON

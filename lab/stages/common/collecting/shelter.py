@@ -1,7 +1,5 @@
 """Run the lab's helper pods, such as its CPU load, in kube-system, away from the user's LimitRanges and quotas."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Start the pods of a stage, and save their Pod objects (``pods.json``) and cgroup files (``cgroups.jsonl``)."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """Find out why a pod does not start, from its status and its Warning events."""
 
-from __future__ import annotations
-
 import enum
 import re
 from collections.abc import Mapping, Sequence

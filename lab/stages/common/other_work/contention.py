@@ -1,7 +1,5 @@
 """Keep CPU measurements fair: check the load on the lab's machine, and vary the order in which pods are measured."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Record the CPU load of this machine and of the node while a stage runs. ``lab.runner.monitor`` takes the samples."""
 
-from __future__ import annotations
-
 import json
 import os
 import threading

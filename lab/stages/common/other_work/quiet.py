@@ -1,7 +1,5 @@
 """Detect that other programs keep this machine too busy for a measurement, and limit the time spent waiting."""
 
-from __future__ import annotations
-
 import multiprocessing
 import time
 from collections.abc import Sequence

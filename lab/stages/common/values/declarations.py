@@ -33,14 +33,10 @@ Before anything is measured, `lab plan` checks the names in a claim against this
 {'pods': Each(item={'peak_mib': None}, kind='pod', names=['web', 'db'])}
 """
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import KW_ONLY, dataclass, replace
-from typing import Any, Generic, TypeAlias, TypeVar
-
-from typing import override
+from typing import Any, override
 
 from lab.core.model import Extended
 from lab.core.partial_text import UnknownPart
@@ -48,15 +44,14 @@ from lab.core.texts import printable
 from lab.parsers.inside import Sourced
 from lab.parsers.raw_lines import RawLine
 
-T = TypeVar("T")
-Scalar: TypeAlias = float | int | str | None
-Shape: TypeAlias = "Mapping[str, Shape] | Each | Choices | PodNames | None"
+type Scalar = float | int | str | None
+type Shape = Mapping[str, Shape] | Each | Choices | PodNames | None
 """A tree of the attribute names that CLAIM.md may use. `lab plan` checks against it to find misspelt names.
 
 For example, ``{"pod": {"cpu_weight": None}}`` allows ``.pod.cpu_weight``. None marks a leaf of the tree, such as a
 number.
 """
-Keys: TypeAlias = Mapping[str, Sequence[str]]
+type Keys = Mapping[str, Sequence[str]]
 """The names that exist in an experiment, by kind, such as ``{"pod": ["web", "db"]}``."""
 NONE = "none"
 """The text that `lab export` writes for an empty string or list, because a blank CSV cell means "not measured"."""
@@ -203,7 +198,7 @@ class Place:
 TOP = Place()
 
 
-class Declaration(ABC, Generic[T]):
+class Declaration[T](ABC):
     """The base class of the entries of a :class:`Record`. Each declares one measured value or a group of them."""
 
     @abstractmethod
@@ -233,7 +228,7 @@ class Declaration(ABC, Generic[T]):
 
 # Compared by identity, so that a stage is hashable.
 @dataclass(frozen=True, eq=False)
-class Record(Generic[T]):
+class Record[T]:
     """Declares the values that a stage measures for each pod, each container or a similar item.
 
     ``listed`` and ``extras`` both declare fields that a prediction in CLAIM.md can use, as in ``pods['web'].peak_mib``.
@@ -317,7 +312,7 @@ class Record(Generic[T]):
 
 
 @dataclass(frozen=True)
-class Field(Declaration[T]):
+class Field[T](Declaration[T]):
     """Declares one measured value, such as a pod's peak memory usage.
 
     >>> peak = Field("peak_mib", read=lambda pod: pod["peak"])
@@ -419,7 +414,7 @@ class Field(Declaration[T]):
 
 
 @dataclass(frozen=True)
-class FieldPerKey(Declaration[T]):
+class FieldPerKey[T](Declaration[T]):
     """Declares measured values whose names are not known in advance, such as the cgroup files that a user asks for.
 
     >>> files = FieldPerKey(
@@ -451,7 +446,7 @@ class FieldPerKey(Declaration[T]):
 
 
 @dataclass(frozen=True)
-class Include(Declaration[T]):
+class Include[T](Declaration[T]):
     """Includes the fields of one :class:`Record` in another, without an additional level of nesting.
 
     Here a container includes the fields of its cgroup. A prediction in CLAIM.md can then say ``cpu_weight`` instead of
@@ -492,7 +487,7 @@ class Include(Declaration[T]):
 
 
 @dataclass(frozen=True)
-class Nested(Declaration[T]):
+class Nested[T](Declaration[T]):
     """Nests the fields of one :class:`Record` under a name in another.
 
     Here the fields of a pod's cgroup are nested under ``cgroup``. A prediction in CLAIM.md then says
@@ -522,7 +517,7 @@ class Nested(Declaration[T]):
 
 
 @dataclass(frozen=True)
-class Collection(Declaration[T]):
+class Collection[T](Declaration[T]):
     """Repeats the fields of a :class:`Record` for each of several items, such as each pod of a stage.
 
     With this declaration, a prediction in CLAIM.md can use ``pods['web'].peak_mib``:
@@ -573,7 +568,7 @@ class Collection(Declaration[T]):
 
 
 @dataclass(frozen=True)
-class Alias(Declaration[T]):
+class Alias[T](Declaration[T]):
     """Declares a value that CLAIM.md can read, but that reports and exports omit because they have it in another form.
 
     It can be a second name, such as ``class`` for ``status_class``, or a derived value, such as ``ratio``.

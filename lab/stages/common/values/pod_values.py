@@ -1,7 +1,5 @@
 """Declare the measured values of pods, containers and cgroups for the stages ``class``, ``kernel`` and ``steps``."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from functools import partial
 from typing import Any

@@ -1,7 +1,5 @@
 """Format the user's settings for a report, as cases.toml has them, but without what can hold a credential."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Mapping

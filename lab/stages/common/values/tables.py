@@ -1,7 +1,5 @@
 """The classes with which a stage describes its result tables, for the terminal, Markdown and HTML alike."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass

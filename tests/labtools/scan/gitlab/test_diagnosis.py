@@ -1,7 +1,5 @@
 """A runner gets a definite diagnosis only with evidence."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

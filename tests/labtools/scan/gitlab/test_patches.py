@@ -1,7 +1,5 @@
 """`lab scan` recommends the runner patch only where it is safe, and warns where it deletes values."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """A HelmRelease of the runner's chart counts as evaluated, unless it can create or change other pods."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

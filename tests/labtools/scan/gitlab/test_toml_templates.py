@@ -1,7 +1,5 @@
 """Templated TOML is read as if it were rendered."""
 
-from __future__ import annotations
-
 import tomllib
 
 import pytest

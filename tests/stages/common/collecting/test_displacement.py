@@ -1,7 +1,5 @@
 """Pods that the node's memory pressure displaces are started again, and never recorded as a result."""
 
-from __future__ import annotations
-
 import json
 from unittest.mock import Mock
 

@@ -1,7 +1,5 @@
 """Loads that write, and the values that containers see."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 from types import SimpleNamespace
