@@ -284,6 +284,8 @@ class Walk:
         return part
 
     def _check_key(self, shape: Shape, key: str, node: ast.expr | None) -> None:
+        if isinstance(shape, Mapping) and key in shape:
+            return
         owner = ast.unparse(node.value) if isinstance(node, ast.Attribute | ast.Subscript) else ""
         # Extended resources, such as example.com/gpu, depend on the node.
         is_extended = isinstance(shape, Each) and shape.kind != "slice" and "/" in key
@@ -292,7 +294,7 @@ class Walk:
             self.unknown_names.append(f"unknown {shape.kind} {key}; available: {available}")
         elif isinstance(shape, Choices) and isinstance(node, ast.Attribute):
             self.unknown_names.append(f"{owner} has no {key}; write {key!r} in {owner}")
-        elif isinstance(shape, Mapping) and key not in shape:
+        elif isinstance(shape, Mapping):
             problem = f"{owner} has no {key}" if owner else f"unknown name {key}"
             error = f"{problem}; available: {', '.join(sorted(shape))}"
             if not isinstance(shape, ApiShape):
