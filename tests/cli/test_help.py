@@ -3,6 +3,7 @@
 import re
 import shlex
 from itertools import pairwise
+from typing import Literal, get_args, get_origin
 
 import pytest
 import typer
@@ -34,7 +35,8 @@ def test_help_fits_and_breaks_no_word(read_help, name):
     for parameter in command.params:
         if getattr(parameter, "hidden", False):
             continue
-        choices = getattr(parameter.type, "choices", ())
+        annotation = parameter.type_descriptor.annotation
+        choices = get_args(annotation) if get_origin(annotation) is Literal else ()
         words = (parameter.help or "").split()
         for word in [*choices, *words]:
             assert word in text

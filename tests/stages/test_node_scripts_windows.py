@@ -11,7 +11,17 @@ import pytest
 from lab.parsers.lines import filter_by_kind, parse_records
 from tests.stages.node_programs import BURSTABLE, NO_PROCESS, UID, Clock
 
-needs_memfd = pytest.mark.skipif(not hasattr(os, "memfd_create"), reason="this Python has no os.memfd_create")
+needs_memfd = pytest.mark.usefixtures("memfd")
+
+
+@pytest.fixture
+def memfd(tmp_path, monkeypatch):
+    """An ordinary file as the hog's memory. Unlike a node's Python, that of conda-forge has no os.memfd_create."""
+    if not hasattr(os, "posix_fallocate"):
+        pytest.skip("this system has no posix_fallocate")
+    flags = os.O_CREAT | os.O_RDWR
+    monkeypatch.setattr(os, "memfd_create", lambda name: os.open(tmp_path / name, flags), raising=False)
+
 
 # --- cpu_window -------------------------------------------------------------------------------------------------------
 
