@@ -2,7 +2,7 @@
 
 from dataclasses import replace
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated
+from typing import Annotated
 
 import typer
 
@@ -13,13 +13,22 @@ from lab.cli.run.planning import describe_cost, describe_rental, make_plan
 from lab.cli.setup import open_releases
 from lab.core.model import EXIT_OK, Cell, NodeError, UsageError, Verdict
 from lab.terminal import console
-
-if TYPE_CHECKING:
-    from lab.claims.language import Claim
-    from lab.results.reading import Reading
-    from lab.runner.bisect import VerdictChange
-    from lab.runner.lab import Lab
-    from lab.runner.plan import Plan
+lazy from lab.claims import history
+lazy from lab.claims.language import Claim, applies
+lazy from lab.cli.reader import Reader
+lazy from lab.cli.run.report import update_summary
+lazy from lab.experiment.loading import find_experiment
+lazy from lab.report.versions import REFERENCE
+lazy from lab.results.contrast import contrast, get_software
+lazy from lab.results.reading import Reading
+lazy from lab.runner.bisect import VerdictChange, build_links, count_steps, list_releases, search
+lazy from lab.runner.cells import make_cells
+lazy from lab.runner.estimate import check_cost, estimate_cost
+lazy from lab.runner.lab import Lab
+lazy from lab.runner.plan import Plan, new_run_id
+lazy from lab.runner.run import read_results, run_plan
+lazy from lab.runner.schedule import drop_measured, find_current
+lazy from lab.runner.validation import choose_distro, explain_uncommitted, require_releases, validate_settings
 
 
 @add_node_flags()
@@ -48,14 +57,6 @@ def bisect(
       5  a node failed
       6  a node was left behind
     """
-    from lab.claims import history
-    from lab.cli.reader import Reader
-    from lab.cli.run.report import update_summary
-    from lab.experiment.loading import find_experiment
-    from lab.runner.bisect import list_releases, search
-    from lab.runner.cells import make_cells
-    from lab.runner.validation import choose_distro
-
     experiment = find_experiment(folder)
     claim_file = history.read(experiment.folder / "CLAIM.md")
     chosen = _select_claim(claim_file.claims, claim)
@@ -105,10 +106,6 @@ def _select_claim(claims: tuple[Claim, ...], claim_id: str | None) -> Claim:
 
 
 def _validate_search(claim: Claim, plan: Plan, lab: Lab) -> None:
-    from lab.claims.language import applies
-    from lab.runner.schedule import drop_measured, find_current
-    from lab.runner.validation import explain_uncommitted, require_releases, validate_settings
-
     validate_settings(plan, lab)
     # The user typed only the two ends, and the search skips most of the others.
     ends = (plan.cells[0], plan.cells[-1])
@@ -124,8 +121,6 @@ class _Judge:
     """Judges a claim on one release at a time, within ``--max-cost``."""
 
     def __init__(self, claim: Claim, plan: Plan, lab: Lab, max_cost: float | None) -> None:
-        from lab.runner.schedule import find_current
-
         self._claim = claim
         self._plan = plan
         self._lab = lab
@@ -136,10 +131,6 @@ class _Judge:
 
     def confirm_cost(self, nodes: NodeFlags) -> None:
         """Print the estimate of the longest search, and raise UsageError if it costs too much."""
-        from lab.runner.bisect import count_steps
-        from lab.runner.estimate import check_cost, estimate_cost
-        from lab.runner.schedule import drop_measured
-
         pending = drop_measured(self._plan, self._reusable)
         most_steps = count_steps(len(self._plan.cells))
         longest = replace(pending, cells=pending.cells[:most_steps])
@@ -151,11 +142,6 @@ class _Judge:
 
     def decide(self, cell: Cell) -> Verdict:
         """Return the verdict on a release, measuring it unless a stored attempt can be reused."""
-        from lab.report.versions import REFERENCE
-        from lab.runner.plan import new_run_id
-        from lab.runner.run import read_results, run_plan
-        from lab.runner.schedule import drop_measured
-
         reused = [attempt for attempt in self._reusable if attempt.cell == cell]
         requested = replace(self._plan, run_id=new_run_id(), cells=(cell,))
         step = drop_measured(requested, reused)
@@ -176,8 +162,6 @@ class _Judge:
 
     def _require_comparable(self, reading: Reading) -> None:
         """Raise NodeError if the node differs from that of the first release, which no plan can rule out."""
-        from lab.results.contrast import contrast
-
         first = next(iter(self._judged.values()), reading)
         if differences := contrast(first, reading, self._lab.experiment).environment:
             raise NodeError(
@@ -188,8 +172,6 @@ class _Judge:
 
     def warn_about_software(self, before: Cell, after: Cell) -> None:
         """Warn if more than Kubernetes differs between two judged releases."""
-        from lab.results.contrast import get_software
-
         old = get_software(self._judged[before])
         new = get_software(self._judged[after])
         for name, version in old.items():
@@ -198,8 +180,6 @@ class _Judge:
 
     def _add_cost(self, cell: Cell) -> None:
         """Every UNKNOWN verdict adds a step that the first estimate does not cover."""
-        from lab.runner.estimate import check_cost, estimate_cost
-
         self._measured.append(cell)
         so_far = replace(self._plan, cells=tuple(self._measured))
         total = estimate_cost(so_far, self._lab)
@@ -213,8 +193,6 @@ def _serialize_change(change: VerdictChange | None) -> dict[str, object] | None:
 
 
 def _show_change(claim: Claim, change: VerdictChange) -> None:
-    from lab.runner.bisect import build_links
-
     before, after = change.verdicts
     console.show(f"{claim.title}: {before.value} on {change.before}, {after.value} on {change.after}.")
     if change.between:

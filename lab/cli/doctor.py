@@ -2,7 +2,6 @@
 
 import shlex
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from lab import __version__
 from lab.cli.options.providers import NodeFlags, add_node_flags
@@ -12,9 +11,11 @@ from lab.core.run_arguments import list_arguments
 from lab.nodes import load_provider
 from lab.nodes.preflight import Check
 from lab.terminal import console
-
-if TYPE_CHECKING:
-    from lab.nodes.contract import Provider
+lazy from lab.kubernetes import Kubernetes
+lazy from lab.kubernetes.binaries.build import format_build_time
+lazy from lab.nodes.contract import Provider
+lazy from lab.runner.cells import make_cells
+lazy from lab.runner.validation import choose_distro
 
 NOT_READY = "`lab scan`, `lab why` and `lab cure` already work. To boot nodes:"
 FIRST_VERSIONS = "1.36,1.37"
@@ -62,11 +63,6 @@ def _check_left_over_nodes() -> list[Check]:
 
 def _check_releases(provider: Provider, artifacts: Path | None) -> list[Check]:
     """Return a note if the first run cannot download its releases. It is no failure: other versions may be here."""
-    from lab.kubernetes import Kubernetes
-    from lab.kubernetes.binaries.build import format_build_time
-    from lab.runner.cells import make_cells
-    from lab.runner.validation import choose_distro
-
     kubernetes = Kubernetes(
         cache=get_cache_folder(),
         artifacts=artifacts,

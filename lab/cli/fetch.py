@@ -10,6 +10,12 @@ import typer
 from lab.cli.setup import Distro, get_cache_folder, open_releases
 from lab.core.model import UsageError
 from lab.terminal import console
+lazy from lab.kubernetes import Kubernetes
+lazy from lab.kubernetes.export import export_binaries
+lazy from lab.nodes.contract import NodeOptions
+lazy from lab.nodes.local.provider import LocalProvider
+lazy from lab.runner.cells import make_cells
+lazy from lab.runner.prebuild import build_missing
 
 
 def fetch(
@@ -23,13 +29,6 @@ def fetch(
     ] = None,
 ) -> None:
     """Download the binaries and the local node image, so that later runs work offline."""
-    from lab.kubernetes import Kubernetes
-    from lab.kubernetes.export import export_binaries
-    from lab.nodes.contract import NodeOptions
-    from lab.nodes.local.provider import LocalProvider
-    from lab.runner.cells import make_cells
-    from lab.runner.prebuild import build_missing
-
     provider = LocalProvider(get_cache_folder(), artifacts, NodeOptions(), console.say)
     provider.is_exporting = to is not None
     provider.require_ready()

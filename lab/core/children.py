@@ -12,6 +12,8 @@ from multiprocessing.connection import Connection
 from threading import Thread
 from typing import Any
 
+lazy import cloudpickle
+
 from lab.core.model import Interrupted, LabError
 from lab.core.progress import configure_logging
 from lab.core.signals import defer_signals, ignore_signals, interrupt_on_signal
@@ -91,8 +93,6 @@ class _Pickled:
         self._function = function
 
     def __reduce__(self) -> tuple[Any, ...]:
-        import cloudpickle
-
         return bytes, (cloudpickle.dumps(self._function),)
 
 

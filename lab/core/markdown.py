@@ -3,6 +3,8 @@
 import re
 from collections.abc import Iterable, Sequence
 
+lazy from tabulate import tabulate
+
 from lab.core.texts import printable
 
 _MARKUP = re.compile(
@@ -68,8 +70,6 @@ def escape_controls(document: str) -> str:
 
 def table(columns: Sequence[str], rows: Sequence[Sequence[str]]) -> str:
     """Format a table; an empty string if there are no rows. Only the header keeps its line breaks."""
-    # `lab scan` works without this package.
-    from tabulate import tabulate
 
     def escape_cell(text: str) -> str:
         return escape(text).replace("|", "\\|")

@@ -4,12 +4,10 @@ import functools
 import math
 import re
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
+
+import packaging.version
 
 from lab.core.model import ParseError, UsageError
-
-if TYPE_CHECKING:
-    import packaging.version
 
 MINOR = re.compile(r"v?1\.(\d+)(?![0-9a-z])")
 """With ``fullmatch``, a minor version such as ``v1.36``. With ``match``, the start of any version."""
@@ -47,9 +45,6 @@ class Version:
     @functools.lru_cache(maxsize=1024)
     def parse(cls, text: str) -> Version:
         """Parse a full version, or raise ParseError."""
-        # Imported here so that `lab why` and `lab scan` start without it.
-        import packaging.version
-
         match = _PARTS.fullmatch(text)
         if match is None:
             raise ParseError("not a Kubernetes version", text)

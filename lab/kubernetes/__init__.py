@@ -3,16 +3,18 @@
 from collections.abc import Callable, Iterator, Mapping
 from importlib import import_module
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
-if TYPE_CHECKING:
-    from lab.core.model import Cell
-    from lab.experiment.program import Program
-    from lab.kubernetes.binaries.download import DownloadError
-    from lab.kubernetes.binaries.releases import Product
-    from lab.kubernetes.contract import Cluster, Distro
-    from lab.kubernetes.upstream.addons import Addons
-    from lab.nodes.contract import Node
+lazy from lab.core.model import Cell
+lazy from lab.experiment.program import Program
+lazy from lab.kubernetes.binaries.download import DownloadError
+lazy from lab.kubernetes.binaries.releases import Product, Releases
+lazy from lab.kubernetes.contract import Cluster, Distro
+lazy from lab.kubernetes.health.logs import collect_logs
+lazy from lab.kubernetes.upstream import addons
+lazy from lab.kubernetes.upstream.addons import Addons
+lazy from lab.kubernetes.upstream.program import ON_NODE, ensure_executable
+lazy from lab.nodes.contract import Node
 
 DISTROS = {"upstream": "lab.kubernetes.upstream.distribution", "k3s": "lab.kubernetes.k3s"}
 
@@ -38,9 +40,6 @@ class Kubernetes:
         progress: Callable[[str], None],
         architecture: Callable[[], str] = lambda: "amd64",
     ) -> None:
-        # Imported lazily: reading stored results does not need its dependencies.
-        from lab.kubernetes.binaries.releases import Releases
-
         self._cache = cache.absolute()
         self._progress = progress
         self.releases = Releases(cache=cache, artifacts=artifacts, progress=progress)
@@ -67,16 +66,12 @@ class Kubernetes:
 
     def prepare_addons(self, cell: Cell) -> Addons:
         """Fetch kube-proxy and CoreDNS for a cell. A failure is reported as a warning, and not tried again."""
-        from lab.kubernetes.upstream import addons
-
         if cell.version not in self._addons:
             self._addons[cell.version] = addons.obtain(self.releases, cell, self._progress)
         return self._addons[cell.version]
 
     def list_addon_builds(self, cell: Cell) -> list[tuple[str, float]]:
         """Return the builds that :meth:`prepare_addons` requires, as (description, CPU seconds)."""
-        from lab.kubernetes.upstream import addons
-
         return self._plan_builds(addons.list_products(cell))
 
     def _plan_builds(self, products: list[tuple[Product, str]]) -> list[tuple[str, float]]:
@@ -100,12 +95,8 @@ class Kubernetes:
 
     def prepare_program(self, program: Program) -> Mapping[str, Path]:
         """Build an experiment's program if necessary. Return the local file by its path on the node."""
-        from lab.kubernetes.upstream.program import ON_NODE, ensure_executable
-
         return {ON_NODE: ensure_executable(program, self._cache, self._progress)}
 
     def collect_logs(self, node: Node, cluster: Cluster | None) -> Iterator[tuple[str, str]]:
         """See :func:`lab.kubernetes.health.logs.collect_logs`."""
-        from lab.kubernetes.health.logs import collect_logs
-
         return collect_logs(node, cluster)

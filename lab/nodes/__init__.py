@@ -1,10 +1,8 @@
 """The registry of providers, which create and delete nodes."""
 
 from importlib import import_module
-from typing import TYPE_CHECKING
 
-if TYPE_CHECKING:
-    from lab.nodes.contract import Provider
+lazy from lab.nodes.contract import Provider
 
 PROVIDERS = {
     "host": "lab.nodes.own_host",
@@ -22,7 +20,5 @@ def load_provider(name: str) -> type[Provider]:
 
 def find_provider(name: str) -> type[Provider]:
     """Return the class that gives advice about a node or an attempt. Early releases had providers that are gone."""
-    from lab.nodes.contract import Provider
-
     cls: type[Provider] = import_module(PROVIDERS[name]).PROVIDER if name in PROVIDERS else Provider
     return cls

@@ -14,6 +14,7 @@ from contextlib import contextmanager, suppress
 from dataclasses import asdict
 from pathlib import Path
 from typing import ClassVar
+lazy import fcntl
 
 from lab.core.files import write_atomically
 from lab.core.model import UsageError
@@ -87,8 +88,6 @@ def generate_id(name: str) -> str:
 @contextmanager
 def create_locked(parent: Path, node_id: str) -> Iterator[Path]:
     """Create a node's folder and lock it until the block exits."""
-    import fcntl  # Windows lacks it, and imports the providers for `lab run --help`.
-
     _placeholders[node_id] = "NODE"
     folder = parent / node_id
     folder.mkdir(mode=0o700, parents=True)
@@ -107,8 +106,6 @@ def keep(folder: Path, until_s: float) -> None:
 
 def is_in_use(folder: Path) -> bool:
     """Report whether a process holds the folder's lock."""
-    import fcntl
-
     descriptor = os.open(folder, os.O_RDONLY)
     try:
         fcntl.flock(descriptor, fcntl.LOCK_SH | fcntl.LOCK_NB)

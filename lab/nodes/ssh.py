@@ -15,7 +15,10 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TYPE_CHECKING
+
+lazy import paramiko
+lazy from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
+lazy from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat, PublicFormat
 
 from lab.core.model import LoginRefused, NodeError, TransportError, WaitTimeout, register_secret
 from lab.core.signals import WAKE_UP_S, compute_grace_s, wait_for_result
@@ -30,9 +33,6 @@ from lab.nodes.host import (
     read_connected_s,
     wait_until,
 )
-
-if TYPE_CHECKING:
-    import paramiko
 
 log = logging.getLogger(__name__)
 # paramiko logs a traceback for every refused connection to a booting node. It also raises these errors.
@@ -108,9 +108,6 @@ class KeyPair:
     @classmethod
     def make(cls) -> KeyPair:
         """Generate a key pair."""
-        from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
-        from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat, PublicFormat
-
         key = Ed25519PrivateKey.generate()
         private = key.private_bytes(Encoding.PEM, PrivateFormat.OpenSSH, NoEncryption()).decode()
         register_secret(private)
@@ -131,8 +128,6 @@ def known_address(folder: Path, host: str, port: int, login: KeyPair, host_key: 
 
 def _build_client(address: Address) -> paramiko.SSHClient:
     """Return an unconnected client that accepts only the known host keys, unless the address is exempt."""
-    import paramiko
-
     client = paramiko.SSHClient()
     if not address.checks_host_key:
         client.set_missing_host_key_policy(paramiko.AutoAddPolicy())
@@ -150,8 +145,6 @@ def _build_client(address: Address) -> paramiko.SSHClient:
 
 def _log_in(client: paramiko.SSHClient, address: Address, sock: socket.socket) -> None:
     """Raise LoginRefused if the server refuses the login. paramiko reports that as it does a reset or a timeout."""
-    import paramiko
-
     started_s = time.monotonic()
     refused_keys = []
 
@@ -211,7 +204,6 @@ def limit_time(command: Command, spare_s: float = 0.0) -> list[str]:
 
 def _build_host_key_policy() -> paramiko.MissingHostKeyPolicy:
     """Return a policy that rejects unknown hosts before login. paramiko itself rejects a changed key."""
-    import paramiko
 
     class RejectUnknown(paramiko.MissingHostKeyPolicy):
         def missing_host_key(self, client: paramiko.SSHClient, hostname: str, key: paramiko.PKey) -> None:
@@ -242,8 +234,6 @@ class SshHost:
 
     def connect(self) -> None:
         """Connect. Raise NodeError for an unknown or changed host key, and TransportError for other failures."""
-        import paramiko
-
         self._disconnect()
         if self._wait_booted is not None:
             self._wait_booted()
@@ -380,8 +370,6 @@ class SshHost:
 
         ``on_sent`` is called repeatedly with the number of bytes of input that have been sent so far.
         """
-        import paramiko
-
         argv = [*self._sudo, *limit_time(command, spare_s)]
         with _close_after(command.timeout_s + spare_s, channel.get_transport()) as timed_out:
             try:
@@ -418,8 +406,6 @@ class SshHost:
         return self._request_channel(target)
 
     def _request_channel(self, target: tuple[str, int] | None) -> paramiko.Channel:
-        import paramiko
-
         kind = "session" if target is None else "direct-tcpip"
         try:
             return self._get_transport().open_channel(kind, target, target, timeout=CONNECT_S)
@@ -497,8 +483,6 @@ def _exchange(channel: paramiko.Channel, stdin: bytes, on_sent: Callable[[int], 
 @contextlib.contextmanager
 def _closing(channel: paramiko.Channel) -> Iterator[None]:
     """Close a channel after the block. A lost connection must not replace the interruption that ended the block."""
-    import paramiko
-
     try:
         yield
     finally:

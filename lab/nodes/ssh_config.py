@@ -10,6 +10,8 @@ import shutil
 import tempfile
 from pathlib import Path
 
+lazy import paramiko
+
 from lab.core.model import UsageError
 from lab.nodes.host import Command, LocalHost
 from lab.nodes.ssh import Address
@@ -87,8 +89,6 @@ def _read_config(alias: str, user: str | None, port: str | None) -> dict[str, li
 
 
 def _read_with_paramiko(path: Path, alias: str) -> dict[str, list[str]]:
-    import paramiko
-
     try:
         options = paramiko.SSHConfig.from_path(str(path)).lookup(alias)
         int(options.get("port", 22))

@@ -6,13 +6,11 @@ import threading
 import time
 from collections.abc import Sequence
 from contextlib import suppress
-from typing import TYPE_CHECKING
+
+lazy import paramiko
 
 from lab.core.model import NodeError
 from lab.nodes.ssh import SshHost
-
-if TYPE_CHECKING:
-    import paramiko
 
 log = logging.getLogger(__name__)
 
@@ -52,8 +50,6 @@ class Stream:
         _close(self._channel)
 
     def _start(self, *, is_optional: bool) -> paramiko.Channel:
-        import paramiko
-
         channel = self._host.open_channel(is_optional=is_optional)
         try:
             channel.exec_command(self._command)

@@ -8,6 +8,8 @@ import io
 from collections.abc import Mapping
 from functools import lru_cache
 from pathlib import Path
+lazy import lzma
+lazy import tarfile
 
 from lab.core.model import ResultsError
 
@@ -35,9 +37,6 @@ def _unpack(compressed: bytes) -> Files:
 
     The result is cached, because a command lists its results several times.
     """
-    import lzma
-    import tarfile
-
     files = {}
     try:
         # tarfile would stop at the last file, before the checksum at the end of the stream.
@@ -67,9 +66,6 @@ def group_by_attempt(files: Files) -> dict[str, Files]:
 
 def pack(files: Files) -> bytes:
     """Return ``files`` as a tar.xz archive without times or owners, so the same files always give the same bytes."""
-    import lzma
-    import tarfile
-
     uncompressed = io.BytesIO()
     with tarfile.open(fileobj=uncompressed, mode="w", format=tarfile.PAX_FORMAT) as tar:
         for path in sorted(files):

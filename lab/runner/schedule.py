@@ -10,6 +10,8 @@ from dataclasses import replace
 from functools import partial
 from itertools import product
 
+lazy import psutil
+
 from lab.nodes.preflight import CONTROL_PLANE_MIB
 from lab.results.reading import Reading
 from lab.results.standing import Standing, State
@@ -118,8 +120,6 @@ def count_parallel_nodes(memory_mib: int, vcpus: int) -> int:
     The nodes must fit into the available memory. They may have at most two virtual CPUs per real CPU, or they would
     starve each other.
     """
-    import psutil
-
     available_mib = int(psutil.virtual_memory().available >> 20)
     by_memory = available_mib // (memory_mib + CONTROL_PLANE_MIB)
     by_cpus = 2 * len(os.sched_getaffinity(0)) // max(2, vcpus)

@@ -12,6 +12,7 @@ import typer
 from rich.console import Console
 from rich.style import Style
 from rich.text import Text
+lazy from rich.table import Table
 
 from lab.core.files import explain_os_error
 from lab.core.formatting import encode_json
@@ -135,8 +136,6 @@ def _show_json_items(encoded_items: Iterator[str]) -> None:
 
 def show_table(columns: Sequence[str], rows: Sequence[Sequence[str]], *, has_margin: bool = True) -> None:
     """Print a table that fits the terminal."""
-    from rich.table import Table
-
     table = Table(box=None, padding=(0, 2, 0, 0), pad_edge=has_margin, header_style="bold")
     for column in columns:
         table.add_column(Text(sanitize(column)), overflow="fold")

@@ -13,19 +13,21 @@ from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
+lazy import logging
+lazy from multiprocessing.reduction import DupFd
 
 from rich.console import Console
 from rich.text import Text
+lazy from rich.live import Live
+lazy from rich.table import Table
 
 from lab.core.formatting import wrap
 from lab.core.model import mask_secrets
 from lab.core.progress import Display
 from lab.core.rentals import Rental, describe_rentals
 from lab.core.texts import printable
-
-if TYPE_CHECKING:
-    from rich.table import Table
+lazy from lab.core.children import Child
 
 REDRAW_S = 1.0
 COUNT_LINE_S = 30.0
@@ -62,8 +64,6 @@ class _Channel(socket.socket):
     """A socket that a spawned process can receive."""
 
     def __reduce__(self) -> tuple[Any, ...]:
-        from multiprocessing.reduction import DupFd
-
         return _restore_channel, (DupFd(self.fileno()),)
 
 
@@ -177,10 +177,6 @@ class TerminalDisplay(Display):
     @contextmanager
     def live(self, *, fork: bool = False) -> Iterator[None]:
         """See :class:`lab.core.progress.Display`."""
-        import logging
-
-        from lab.core.children import Child
-
         is_logging = logging.getLogger("lab").isEnabledFor(logging.DEBUG)
         if self.quiet or is_logging or not sys.stderr.isatty() or not Console(stderr=True).is_interactive:
             yield
@@ -213,8 +209,6 @@ class TerminalDisplay(Display):
 
 def _paint(receiver: socket.socket, parent: int, started: float) -> None:
     """Draw the rows until the parent ends the display or dies. Survives Ctrl-C, to show the cleanup."""
-    from rich.live import Live
-
     receiver.settimeout(REDRAW_S)
     rows: dict[str, Task] = {}
     console = Console(stderr=True, highlight=False)
@@ -240,8 +234,6 @@ def _paint(receiver: socket.socket, parent: int, started: float) -> None:
 
 def render_rows(rows: dict[str, Task], started: float, now: float) -> Table:
     """Lay out the rows: name, status and estimated time left."""
-    from rich.table import Table
-
     table = Table.grid(padding=(0, 2))
     table.add_column(style="bold", overflow="fold")
     table.add_column()

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from contextlib import nullcontext, redirect_stdout
 from dataclasses import replace
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated
+from typing import Annotated
 
 import typer
 
@@ -20,9 +20,12 @@ from labtools.reader.listing import Listing
 from labtools.reader.walk import InputSelection, require_namespace, require_paths
 from labtools.unjudged.exclusions import Exclusions
 from labtools.unjudged.printing import warn_about_unused_patterns
-
-if TYPE_CHECKING:
-    from lab.kubernetes.binaries.releases import Releases
+lazy from lab.kubernetes.binaries.releases import KNOWN, Releases
+lazy from lab.kubernetes.binaries.server_versions import FIRST_RELIABLE_MINOR, choose_release
+lazy from lab.runner.cells import make_cells, require_all_items
+lazy from labtools.check import output, workflow
+lazy from labtools.check.document import build_document
+lazy from labtools.check.servers import Servers
 
 CONTAINER_COMMAND = """\
 docker run --rm -v "$PWD:/src:ro" -v node-lab:/root/.cache -w /src \\
@@ -79,12 +82,6 @@ def check(
     if strict and allow_unjudged:
         raise UsageError("--strict and --allow-unjudged exclude each other: pass only one of them")
     _require_system()
-    from lab.kubernetes.binaries.releases import KNOWN, Releases
-    from lab.runner.cells import require_all_items
-    from labtools.check import output, workflow
-    from labtools.check.document import build_document
-    from labtools.check.servers import Servers
-
     if versions is None:
         versions = ",".join(KNOWN["upstream"][-2:])
     require_all_items(versions)
@@ -117,9 +114,6 @@ def check(
 
 
 def _choose_cells(releases: Releases, versions: str, gates: Sequence[str]) -> tuple[Cell, ...]:
-    from lab.kubernetes.binaries.server_versions import FIRST_RELIABLE_MINOR, choose_release
-    from lab.runner.cells import make_cells
-
     texts = versions.replace(",", " ").split()
     chosen = [choose_release(text, releases, console.note) for text in texts]
     cells = make_cells(releases, "upstream", ",".join(chosen), gates, ())

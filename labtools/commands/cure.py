@@ -7,6 +7,8 @@ import typer
 from lab.core.model import UsageError
 from lab.core.version import parse_minor
 from labtools.commands.scan import ContextOption, KubeconfigOption, VersionOption
+lazy from labtools.cluster.client import ClusterReader, KubectlError
+lazy from labtools.scan import cure as cures
 
 
 def cure(
@@ -27,9 +29,6 @@ def cure(
     This command changes nothing. To apply its output:
       lab cure | kubectl apply -f -
     """
-    from labtools.cluster.client import ClusterReader, KubectlError
-    from labtools.scan import cure as cures
-
     asks_cluster = live or context is not None or kubeconfig is not None
     if target == "runner":
         if asks_cluster or beta or cluster_version:

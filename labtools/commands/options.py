@@ -1,13 +1,11 @@
 """The options with which `lab check`, `lab try`, `lab why` and `lab scan` select their input."""
 
-from typing import TYPE_CHECKING, Annotated
+from typing import Annotated
 
 import typer
 
 from lab.cli.setup import get_cache_folder
-
-if TYPE_CHECKING:
-    from labtools.helm.dependencies import ChartDownloader
+lazy from labtools.helm.dependencies import ChartDownloader
 
 RenderOption = Annotated[
     bool, typer.Option("--render", help="Render charts and kustomizations with your helm and kubectl.")
@@ -24,6 +22,4 @@ def make_downloader(download: bool) -> ChartDownloader | None:
     """Return what fetches charts, if ``--download`` was passed."""
     if not download:
         return None
-    from labtools.helm.dependencies import ChartDownloader
-
     return ChartDownloader(get_cache_folder())

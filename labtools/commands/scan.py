@@ -3,10 +3,11 @@
 import gc
 import json
 from collections.abc import Sequence
-from typing import TYPE_CHECKING, Annotated, Literal
+from typing import Annotated, Literal
 
 import typer
 from rich.text import Text
+lazy import yaml
 
 from lab import __version__
 from lab.core.model import EXIT_FALSIFIED, EXIT_OK, EXIT_UNKNOWN, UsageError
@@ -15,14 +16,16 @@ from lab.terminal.console import JsonOption
 from labtools import links
 from labtools.admission.versions import explain_unchecked
 from labtools.commands.options import DownloadOption, ExcludeOption, RenderOption, make_downloader
+from labtools.helm.values_files import open_values
 from labtools.reader.listing import Listing
 from labtools.reader.walk import InputReader, InputSelection
 from labtools.unjudged import printing
 from labtools.unjudged.exclusions import Exclusions
-
-if TYPE_CHECKING:
-    from labtools.scan.answer import Report
-    from labtools.scan.inputs import Scan
+lazy from labtools.cluster.client import ClusterReader
+lazy from labtools.scan import formats
+lazy from labtools.scan.answer import Report
+lazy from labtools.scan.inputs import Scan
+lazy from labtools.scan.terminal import render_lines, render_unused_values
 
 LINE_STYLES = {"affected": "red", "possible": "yellow", "fine": "green", "fix": "cyan", "plain": ""}
 ContextOption = Annotated[str | None, typer.Option("--context", help="The kubeconfig context to use.")]
@@ -73,9 +76,6 @@ def scan(
       2  unreadable or missing input
       3  a chart in a directory was not scanned, or a program for rendering is missing
     """
-    from labtools.scan import formats
-    from labtools.scan.inputs import Scan
-
     if as_json and output not in (None, "json"):
         console.warn(f"-o {output} has no effect with --json")
     reads_cluster = context is not None or kubeconfig is not None
@@ -109,8 +109,6 @@ def scan(
     if helm:
         _add_charts(scanner, helm, values or ())
     if live:
-        from labtools.cluster.client import ClusterReader
-
         scanner.add_cluster(ClusterReader(context, kubeconfig, scanner.namespace))
     report = scanner.finish()
     printing.warn_about_unused_patterns(exclusions)
@@ -128,16 +126,12 @@ def scan(
 
 
 def _add_charts(scanner: Scan, charts: Sequence[str], values: Sequence[str]) -> None:
-    from labtools.helm.values_files import open_values
-
     with open_values(values) as files:
         for chart in dict.fromkeys(charts):
             scanner.add_chart(chart, files)
 
 
 def _print_text(report: Report, *, details: bool, has_lists: bool) -> None:
-    from labtools.scan.terminal import render_lines, render_unused_values
-
     terminal = console.output()
     lines = list(render_lines(report, terminal.width, details=details))
     lines += render_unused_values(report, terminal.width, details=details, has_lists=has_lists)
@@ -164,11 +158,7 @@ def _print_remarks(report: Report, output: Format, *, details: bool) -> None:
 
 
 def _print_document(report: Report, output: Format) -> None:
-    from labtools.scan import formats
-
     if output == "yaml":
-        import yaml
-
         typer.echo(yaml.safe_dump(report.as_json(), sort_keys=False, allow_unicode=True), nl=False)
     elif output == "markdown":
         typer.echo(formats.render_markdown(report))

@@ -2,7 +2,7 @@
 
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated
+from typing import Annotated
 
 import typer
 
@@ -11,11 +11,10 @@ from lab.cli.options.providers import NODES, NodeFlags, add_node_flags
 from lab.terminal import console
 from labtools.commands.options import AllowUnjudgedOption, DownloadOption, ExcludeOption, RenderOption, make_downloader
 from labtools.tryout.request import TryFlags
-
-if TYPE_CHECKING:
-    from lab.experiment.model import Experiment
-    from lab.nodes.contract import Provider
-    from lab.runner.lab import Lab
+lazy from lab.experiment.model import Experiment
+lazy from lab.nodes.contract import Provider
+lazy from lab.runner.lab import Lab
+lazy from labtools.tryout.workflow import try_input
 
 # The headings in --help. The common options have none, and come first.
 REAL_IMAGES = "Real images"
@@ -137,8 +136,6 @@ def try_pod(
       6  a droplet could not be deleted
     """
     setup.set_verbose(verbose or console.is_verbose())
-    from labtools.tryout.workflow import try_input
-
     flags = TryFlags(
         paths=paths,
         versions=versions,

@@ -4,7 +4,7 @@ import gc
 import sys
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict
-from typing import TYPE_CHECKING, Annotated
+from typing import Annotated
 
 import typer
 
@@ -31,9 +31,8 @@ from labtools.why.formulas import format_legend
 from labtools.why.inventory import Case, Explainer, PodRecord, is_named, merge_replicas, rank_by_incidents
 from labtools.why.selection import PodSelection, select_from_cluster, select_from_files
 from labtools.why.terminal import show_explanation
-
-if TYPE_CHECKING:
-    from labtools.why.live import LiveReport
+lazy from labtools.commands.why_live import inspect_named_pod, show_report
+lazy from labtools.why.live import LiveReport
 
 MAX_TREES = 3
 """More workloads than this are shown as a table."""
@@ -110,8 +109,6 @@ def why(
     minors = minors or selection.minors or CHECKED_MINORS
     report = None
     if selection.pod:
-        from labtools.commands.why_live import inspect_named_pod
-
         report = inspect_named_pod(selection, selection.pod, cluster.flags)
         if report.node and not memory:
             memory = report.node.memory_bytes
@@ -208,8 +205,6 @@ def _show_trees(
         node = assume_node(explainer.minors[-1], DEFAULT_NODE_MEMORY)
         console.show(f"\n{format_legend(node)}", "dim")
     if report and selection.pod:
-        from labtools.commands.why_live import show_report
-
         show_report(report, selection.pod)
     return has_errors
 

@@ -11,6 +11,7 @@ from contextlib import suppress
 from functools import cached_property
 from pathlib import Path
 from typing import NamedTuple
+lazy import tarfile
 
 from lab.core.texts import UnreadableText, decode_text, format_file_name
 from lab.manifest.read import Item, read
@@ -353,8 +354,6 @@ def _make_pattern(literal: str) -> str:
 
 def read_archive(data: bytes) -> tuple[str, dict[str, bytes]]:
     """Return the directory in a chart's archive and the files in it. A damaged or too large archive has none."""
-    import tarfile
-
     folder = ""
     members = {}
     size = 0

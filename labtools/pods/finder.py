@@ -8,7 +8,6 @@ import re
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from itertools import chain
-from typing import TYPE_CHECKING
 
 from lab.core.model import UsageError
 from lab.core.version import parse_minor
@@ -37,9 +36,8 @@ from labtools.reader.walk import InputReader, InputSelection
 from labtools.unjudged.account import InputAccount
 from labtools.unjudged.exclusions import format_exclusion
 from labtools.unjudged.gaps import Gap, Unjudged
-
-if TYPE_CHECKING:
-    from labtools.pods.outputs import RenderedInput, RenderedUnit, Served
+lazy from labtools.pods import outputs
+lazy from labtools.pods.outputs import RenderedInput, RenderedUnit, Served
 
 
 class PodFinder:
@@ -69,8 +67,6 @@ class PodFinder:
         self.scopes = Scopes(self._kustomizations, reader.selection.namespace, extra_kinds, self.listing.paths)
         self.rendering: RenderedInput | None = None
         if reader.selection.renders:
-            from labtools.pods import outputs
-
             releases = {parse_minor(version): version for version in versions}
             self.rendering = outputs.RenderedInput(reader, releases, served or {})
             for unit in self.rendering.units:

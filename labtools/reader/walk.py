@@ -5,25 +5,22 @@ import re
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cache, cached_property
-from typing import TYPE_CHECKING
 
 from lab.core.model import UsageError
 from lab.core.texts import UnreadableText, format_file_name
 from lab.manifest.read import SUFFIXES, find_files, is_special_file
 from labtools.fragments import has_sign_of_pods
+from labtools.helm.dependencies import ChartDownloader
 from labtools.helm.known_charts import Charts
+from labtools.helm.values_files import ValuesFile
 from labtools.kustomize.kustomizations import NAMES, Kustomizations
 from labtools.links import read_if_possible
 from labtools.reader.chart_files import is_replaced_by_chart
 from labtools.reader.listing import ANY_SUFFIX, ARCHIVES, ListedFile, Listing, is_text_file
 from labtools.reader.sources import Source
 from labtools.unjudged.gaps import Gap, Unjudged
-
-if TYPE_CHECKING:
-    from labtools.helm.dependencies import ChartDownloader
-    from labtools.helm.values_files import ValuesFile
-    from labtools.kustomize.program import KustomizeBuild
-    from labtools.reader.charts import FoundCharts
+lazy from labtools.kustomize.program import Kustomize, KustomizeBuild
+lazy from labtools.reader.charts import ChartFinder, FoundCharts
 
 STDIN = "<stdin>"
 
@@ -67,8 +64,6 @@ class InputReader:
     @cached_property
     def charts(self) -> FoundCharts:
         """The charts of which the input has a part."""
-        from labtools.reader.charts import ChartFinder
-
         finder = ChartFinder(
             listing=self.listing,
             known=self.known_charts,
@@ -81,8 +76,6 @@ class InputReader:
     @cached_property
     def builds(self) -> list[KustomizeBuild]:
         """The kustomizations, outermost first, also those of which the input has only a patch."""
-        from labtools.kustomize.program import Kustomize, KustomizeBuild
-
         known = self.kustomizations
         for path, _ in self.listing.files.values():
             if path != "-" and (owner := known.find_owner(os.path.normpath(path))):

@@ -4,7 +4,7 @@ import os
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from lab.core.model import UsageError
 from lab.core.version import parse_minor
@@ -23,6 +23,7 @@ from lab.manifest.workloads import ContextObject, Workload, get_mapping, get_nam
 from lab.rules.validation import find_field_errors
 from labtools.fragments import EMBEDDED, RELEVANT
 from labtools.helm.charts import CHART_FILE
+from labtools.helm.values_files import ValuesFile
 from labtools.pods.finder import PodFinder
 from labtools.pods.origins import HELM
 from labtools.pods.recorder import describe_problem
@@ -38,11 +39,10 @@ from labtools.scan.templates import diagnose_template
 from labtools.scan.terraform import find_runner_version, split_heredocs
 from labtools.scan.unapplied import mark_possible_if_unapplied
 from labtools.unjudged.gaps import CHART, Gap, Unjudged
-
-if TYPE_CHECKING:
-    from labtools.cluster.client import ClusterReader
-    from labtools.helm.values_files import ValuesFile
-    from labtools.scan.named_charts import NamedChart
+lazy from labtools.cluster.client import ClusterReader, KubectlError
+lazy from labtools.scan.named_charts import NamedChart
+lazy from labtools.scan.rendered import RenderedFindings
+lazy from labtools.scan.values_files import scan_values_files
 
 AFFECTED_MINORS = (34, 35, 36)
 
@@ -153,8 +153,6 @@ class Scan:
 
     def add_chart(self, chart: str, values: Sequence[ValuesFile]) -> None:
         """Render a Helm chart and scan the output."""
-        from labtools.scan.named_charts import NamedChart
-
         named = NamedChart(chart, values, self._minors, self._selection)
         if named.refusal:
             self.report.account.add(Unjudged(Gap.PARTLY_READ, chart, error=named.refusal))
@@ -167,8 +165,6 @@ class Scan:
 
     def add_cluster(self, cluster: ClusterReader) -> None:
         """Scan the pods and workloads of a cluster."""
-        from labtools.cluster.client import KubectlError
-
         # The cluster's version and policy do not apply to manifests.
         self._pods.resolve()
         self.report.live = True
@@ -194,10 +190,6 @@ class Scan:
         """Apply the LimitRanges and GitLab Runner versions from all inputs, and return the report."""
         self.report.diagnoses = self._pods.finish()
         if self._finder.rendering or self._named:
-            # A scan that renders nothing imports none of the code for that.
-            from labtools.scan.rendered import RenderedFindings
-            from labtools.scan.values_files import scan_values_files
-
             scans = scan_values_files(self._reader, self._minors) if self._finder.rendering else []
             RenderedFindings(self._finder, self.report, self._named).complete(self._plain, scans)
         if is_final:

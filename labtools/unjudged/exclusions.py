@@ -5,12 +5,10 @@ import re
 import shlex
 from collections.abc import Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING
+
+lazy from pathspec import GitIgnoreSpec
 
 from lab.core.model import UsageError
-
-if TYPE_CHECKING:
-    from pathspec import GitIgnoreSpec
 
 
 class Exclusions:
@@ -57,8 +55,6 @@ def format_exclusion(file: str) -> str:
 
 
 def _compile(patterns: Sequence[str]) -> GitIgnoreSpec:
-    from pathspec import GitIgnoreSpec
-
     # Shells complete a path to ./name, which gitignore would never match.
     lines = [pattern[1:] if pattern.startswith("./") else pattern for pattern in patterns]
     return GitIgnoreSpec.from_lines(lines)

@@ -11,8 +11,6 @@ from pathlib import Path
 
 import pytest
 
-import lab.cli.run.command  # imported before patching: it reads the options of all providers
-import lab.kubernetes
 from lab import stages
 from lab.cli.setup import open_releases
 from lab.core.model import Environment
@@ -205,6 +203,8 @@ def node(tmp_path, monkeypatch):
                 ctx.save(name, texts[name])
 
     monkeypatch.setitem(stages.by_name.loaded, "class", replace(stages.by_name["class"], collect=collect))
-    monkeypatch.setattr(lab.nodes, "load_provider", lambda name: fake.configure)
-    monkeypatch.setattr(lab.kubernetes, "Kubernetes", lambda *_, **__: fake)
+    for module in ("setup", "run.planning"):
+        monkeypatch.setattr(f"lab.cli.{module}.load_provider", lambda name: fake.configure)
+    for module in ("setup", "doctor", "fetch"):
+        monkeypatch.setattr(f"lab.cli.{module}.Kubernetes", lambda *_, **__: fake)
     return fake

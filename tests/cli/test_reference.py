@@ -32,7 +32,7 @@ def clone(tmp_path, monkeypatch):
     bundled_results.copy_experiment(folder, stages=("class", "cpu"))
     Repository(folder).squash(1_700_000_000)
     monkeypatch.chdir(folder)
-    monkeypatch.setattr("lab.report.summary.pictures.render_file", lambda *_: b"<svg/>")
+    monkeypatch.setattr("lab.report.summary.chart_files.render_file", lambda *_: b"<svg/>")
     return folder
 
 

@@ -36,7 +36,7 @@ def lab(experiment, node, capfd):
 def droplets(node, monkeypatch):
     """Nodes that run k3s. They count as local ones, whose processes start faster."""
     node.name = "digitalocean"
-    monkeypatch.setattr("lab.runner.validation.choose_distro", lambda *_: "k3s")
+    monkeypatch.setattr("lab.cli.run.planning.choose_distro", lambda *_: "k3s")
 
 
 def name_run(versions):

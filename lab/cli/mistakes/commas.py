@@ -4,6 +4,8 @@ import os
 import re
 from collections.abc import Collection, Sequence
 
+lazy from lab.stages import by_name
+
 _VERSION = re.compile(r"v?\d+\.\d+(\.\d+)?([-+][\w.+-]+)?")
 _RANGE = re.compile(r"^(v?\d[\w.+-]*\d)\.{2,3}(v?\d[\w.+-]*)$")
 
@@ -14,8 +16,6 @@ def is_version(text: str) -> bool:
 
 
 def _is_stage(text: str) -> bool:
-    from lab.stages import by_name
-
     return text in by_name
 
 

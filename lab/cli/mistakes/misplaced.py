@@ -11,6 +11,7 @@ from lab.cli.installed import format_program
 from lab.cli.mistakes.commas import is_version
 from lab.core.model import UsageError
 from lab.manifest.owners import is_workload_resource
+lazy from lab.stages import by_name
 
 _TAKE_A_FOLDER = ("plan", "run", "summary", "judge", "bisect")
 _TAKE_MANIFESTS = ("why", "try", "scan", "check")
@@ -170,8 +171,6 @@ def _check_stages(line: CommandLine) -> None:
     """Recognize a stage without its option, and a stage in several words, as in ``--stage kernel numbers``."""
     if "--stage" not in line.value_options:
         return
-    from lab.stages import by_name
-
     values = _find_stage_values(line)
     stray = []
     for position, operand in line.operands.items():
@@ -209,8 +208,6 @@ def _find_stage_names(text: str) -> list[str]:
     >>> _find_stage_names("CPU contention, eviction priority")
     ['cpu', 'eviction-priority']
     """
-    from lab.stages import by_name
-
     text = text.lower()
     for name in by_name:
         text = text.replace(name.replace("-", " "), name)

@@ -2,7 +2,7 @@
 
 from collections.abc import Sequence
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import typer
 
@@ -14,12 +14,18 @@ from lab.core.model import EXIT_OK, Interrupted, LabError, UsageError, combine_e
 from lab.core.signals import answer_signals
 from lab.terminal import console
 from lab.terminal.console import is_verbose
-
-if TYPE_CHECKING:
-    from lab.results.standing import Standing
-    from lab.runner.estimate import Estimate
-    from lab.runner.lab import Lab
-    from lab.runner.plan import Plan
+lazy from lab.cli.run.report import RunReport, write_junit
+lazy from lab.results.standing import Standing
+lazy from lab.runner.dask_workers import tell_worker
+lazy from lab.runner.estimate import Estimate, check_cost, estimate_cost
+lazy from lab.runner.failures import CellFailure
+lazy from lab.runner.github_actions import render_workflow
+lazy from lab.runner.lab import Lab
+lazy from lab.runner.plan import Plan
+lazy from lab.runner.prebuild import NodeBuildError
+lazy from lab.runner.run import run_plan
+lazy from lab.runner.schedule import assess_plan, drop_measured, keep_worker_threshold, list_reusable
+lazy from lab.runner.validation import explain_uncommitted, list_warnings, require_releases, validate_settings
 
 
 @take_flags
@@ -50,15 +56,6 @@ def plan(flags: Flags) -> int:
 
 
 def _execute(flags: Flags) -> int:
-    from lab.cli.run.report import RunReport, write_junit
-    from lab.runner.dask_workers import tell_worker
-    from lab.runner.estimate import check_cost, estimate_cost
-    from lab.runner.failures import CellFailure
-    from lab.runner.prebuild import NodeBuildError
-    from lab.runner.run import run_plan
-    from lab.runner.schedule import assess_plan, drop_measured, keep_worker_threshold, list_reusable
-    from lab.runner.validation import explain_uncommitted, require_releases, validate_settings
-
     console.set_quiet(flags.quiet)
     set_verbose(flags.verbose or is_verbose())
     requested, lab = make_plan(flags)
@@ -114,8 +111,6 @@ def _execute(flags: Flags) -> int:
 
 
 def _show_plan(lines: Sequence[str], plan: Plan, lab: Lab, flags: Flags) -> None:
-    from lab.runner.validation import list_warnings
-
     for line in lines:
         _show_plan_line(line, flags)
     for warning in _list_unused_flags(flags, plan) + list_warnings(plan, lab):
@@ -144,8 +139,6 @@ def _list_unused_flags(flags: Flags, plan: Plan) -> list[str]:
 
 
 def _show_workflow(plan: Plan, lab: Lab) -> None:
-    from lab.runner.github_actions import render_workflow
-
     if plan.cells:
         typer.echo(render_workflow(plan, lab.experiment, installed.find_pip_url()))
 

@@ -3,7 +3,6 @@
 import random
 from collections.abc import Sequence
 from dataclasses import replace
-from typing import TYPE_CHECKING
 
 from lab.cli.options.providers import NodeFlags
 from lab.cli.options.run import Flags
@@ -13,25 +12,28 @@ from lab.core.model import Cell, UsageError
 from lab.core.texts import printable
 from lab.nodes import preflight
 from lab.terminal import console
-
-if TYPE_CHECKING:
-    from lab.experiment.model import Experiment
-    from lab.experiment.schema import Preset
-    from lab.nodes.contract import Provider
-    from lab.results.standing import Standing
-    from lab.runner.estimate import Estimate
-    from lab.runner.lab import Lab
-    from lab.runner.plan import Plan
+lazy from lab import stages
+lazy from lab.cli.mistakes.cells import check_gate_spelling, list_stored_versions
+lazy from lab.experiment.isolation import list_unchecked_settings
+lazy from lab.experiment.loading import find_experiment
+lazy from lab.experiment.model import Experiment
+lazy from lab.experiment.schema import Preset
+lazy from lab.nodes import load_provider
+lazy from lab.nodes.contract import Provider
+lazy from lab.results.standing import Standing
+lazy from lab.runner.cells import apply_path, make_cells
+lazy from lab.runner.estimate import Estimate
+lazy from lab.runner.lab import Lab
+lazy from lab.runner.plan import Plan, new_run_id
+lazy from lab.runner.schedule import set_parallel
+lazy from lab.runner.validation import check_provider, choose_distro
+lazy from lab.stages.common.admissions import placement
+lazy from lab.stages.common.admissions.records import format_substitutions
+lazy from lab.stages.common.contract import Options
 
 
 def make_plan(flags: Flags, *, warns: bool = True) -> tuple[Plan, Lab]:
     """Build the plan and its services; raise UsageError for conflicting flags. ``warns`` is about real images."""
-    from lab.cli.mistakes.cells import check_gate_spelling, list_stored_versions
-    from lab.experiment.loading import find_experiment
-    from lab.experiment.schema import Preset
-    from lab.runner.cells import apply_path, make_cells
-    from lab.runner.validation import check_provider, choose_distro
-
     versions = _split_values(flags.versions)
     experiment = find_experiment(flags.folder, versions)
     if warns and experiment.node.real_images:
@@ -63,8 +65,6 @@ def make_plan(flags: Flags, *, warns: bool = True) -> tuple[Plan, Lab]:
 
 
 def _choose_provider(flags: Flags, experiment: Experiment) -> type[Provider]:
-    from lab.nodes import load_provider
-
     if flags.dask and flags.github:
         raise UsageError("--dask and --github are mutually exclusive: remove one")
     if flags.is_remote:
@@ -112,11 +112,6 @@ def _check_path(flags: Flags, distro: str, experiment: Experiment) -> None:
 
 
 def _build_plan(cells: tuple[Cell, ...], stage_names: list[str], flags: Flags, preset: Preset, lab: Lab) -> Plan:
-    from lab import stages
-    from lab.runner.plan import Plan, new_run_id
-    from lab.runner.schedule import set_parallel
-    from lab.stages.common.contract import Options
-
     claimed = [claim.stage for claim in lab.claims.claims if claim.stage in stages.by_name]
     plan = Plan(
         run_id=new_run_id(),
@@ -150,9 +145,6 @@ def describe_cost(lab: Lab, cost: Estimate) -> str:
 
 def describe(plan: Plan, lab: Lab, cost: Estimate, missing: Sequence[Standing] = ()) -> list[str]:
     """Return the lines that describe a plan. With ``--missing``, they give the reason for each stage."""
-    from lab.stages.common.admissions import placement
-    from lab.stages.common.admissions.records import format_substitutions
-
     if not plan.cells:
         return ["Nothing is missing."]
     lines = []
@@ -195,8 +187,6 @@ def list_node_commands(plan: Plan, lab: Lab) -> list[str]:
 
 
 def _describe_node_access(plan: Plan, lab: Lab) -> list[str]:
-    from lab.experiment.isolation import list_unchecked_settings
-
     reach = "this machine and its network" if lab.provider.is_local else "its network"
     settings = list_unchecked_settings(lab.experiment, with_steps=_has_steps(plan))
     sections = {

@@ -14,6 +14,8 @@ from functools import cache
 from pathlib import Path
 from typing import Any
 
+lazy import psutil
+
 from lab.core.model import (
     GATED_COMPONENTS,
     Cell,
@@ -202,9 +204,6 @@ class ControlPlane:
 
     def cpu_s(self) -> dict[str, float]:
         """Return the user and system CPU seconds used by each running component."""
-        # Reading results does not need it.
-        import psutil
-
         used = {}
         # The monitor's thread calls this while a step stops and starts components.
         for name, process in self._processes.copy().items():

@@ -2,12 +2,10 @@
 
 import ipaddress
 import os
-from typing import TYPE_CHECKING
 
 from lab.core.model import JSON, NodeError, UsageError
-
-if TYPE_CHECKING:
-    from lab.nodes.digitalocean.resources import Resources
+lazy from lab.nodes import https
+lazy from lab.nodes.digitalocean.resources import Resources
 
 PUBLIC_IP_SERVICES = ("https://api.ipify.org", "https://checkip.amazonaws.com", "https://ipv4.icanhazip.com")
 PUBLIC_IP_S = 5.0
@@ -35,8 +33,6 @@ def describe_limit(allowed: str, allow_from: str | None) -> str:
 
 
 def _detect_public_ip() -> str:
-    from lab.nodes import https
-
     services = list(PUBLIC_IP_SERVICES)
     if preferred := os.environ.get("LAB_PUBLIC_ADDRESS_URL"):
         services.insert(0, preferred)

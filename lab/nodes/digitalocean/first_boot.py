@@ -1,5 +1,7 @@
 """The first boot of a droplet: its user data, and the wait for cloud-init."""
 
+lazy import yaml
+
 from lab.core.model import JSON, NodeError
 from lab.nodes.contract import CLOUD_INIT_LOG
 from lab.nodes.host import Command, Host
@@ -20,8 +22,6 @@ def user_data(host_key: KeyPair) -> str:
 
     User data stays readable on the droplet, but the key is used for this droplet only.
     """
-    import yaml
-
     # Automatic upgrades would use CPU and restart services during a measurement.
     upgrades = ("apt-daily.timer", "apt-daily-upgrade.timer", "unattended-upgrades.service")
     config: JSON = {

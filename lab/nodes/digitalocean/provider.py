@@ -14,7 +14,7 @@ from dataclasses import dataclass, replace
 from decimal import Decimal
 from functools import cached_property, partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated, Any
+from typing import Annotated, Any
 
 from lab.core.model import (
     JSON,
@@ -46,10 +46,8 @@ from lab.nodes.names import CloudName
 from lab.nodes.preflight import Check
 from lab.nodes.remote.host import RemoteHost
 from lab.nodes.ssh import UPLOAD_S, KeyPair, SshHost, known_address
-
-if TYPE_CHECKING:
-    from lab.nodes.digitalocean.api import Client
-    from lab.nodes.digitalocean.resources import Resources
+lazy from lab.nodes.digitalocean.api import ApiError, Client
+lazy from lab.nodes.digitalocean.resources import DROPLET, FIREWALL, KEY, RESOURCE_KINDS, TAG, Resources, iter_resources
 
 TOKENS = ("DIGITALOCEAN_TOKEN", "DIGITALOCEAN_ACCESS_TOKEN")
 PREFLIGHT_S = 5.0
@@ -108,8 +106,6 @@ class DropletProvider(folders.FolderProvider):
         token = _read_token()
         if not token:
             raise UsageError("no token for DigitalOcean: set DIGITALOCEAN_TOKEN")
-        from lab.nodes.digitalocean.api import Client
-
         register_secret(token)
         return Client(token, variable=_find_token_variable(), **options)
 
@@ -161,8 +157,6 @@ class DropletProvider(folders.FolderProvider):
         return warnings
 
     def _describe_leftovers(self) -> list[str]:
-        from lab.nodes.digitalocean.resources import DROPLET, iter_resources
-
         warnings = []
         for droplet in iter_resources(self._build_preflight_client(), DROPLET):
             cloud_name = names.parse(droplet["name"])
@@ -197,9 +191,6 @@ class DropletProvider(folders.FolderProvider):
 
     def _check_read_scopes(self) -> None:
         """Raise UsageError unless the token can list all kinds of resources, which cleanup relies on."""
-        from lab.nodes.digitalocean.api import ApiError
-        from lab.nodes.digitalocean.resources import RESOURCE_KINDS
-
         client = self._build_preflight_client()
         missing = []
         for kind in RESOURCE_KINDS:
@@ -214,8 +205,6 @@ class DropletProvider(folders.FolderProvider):
 
     def _read_account(self) -> tuple[int, JSON | None]:
         """Return the number of droplets, and the account if the token may read it."""
-        from lab.nodes.digitalocean.api import ApiError
-
         client = self._build_preflight_client()
         count = len(client.all("droplets", "droplets"))
         try:
@@ -273,14 +262,10 @@ class DropletProvider(folders.FolderProvider):
         return make_rental(RentalState.DELETED, droplets * charge)
 
     def _load_resources(self, cloud_name: CloudName) -> Resources:
-        from lab.nodes.digitalocean.resources import Resources
-
         return Resources(self._build_client(), cloud_name, self._folders / cloud_name.node_id / RESOURCES_FILE)
 
     def _create(self, folder: Path, cloud_name: CloudName) -> Node:
         """Create key, tag, firewall and droplet in that order, so that the droplet is never exposed."""
-        from lab.nodes.digitalocean.resources import FIREWALL, KEY, TAG
-
         allowed = firewall.resolve_allowed_range(self._options.allow_from)
         size = self._find_size()
         resources = self._load_resources(cloud_name)
@@ -314,8 +299,6 @@ class DropletProvider(folders.FolderProvider):
         return Node(id=folder.name, provider=self.name, host=host, folder=folder, facts=facts)
 
     def _create_droplet(self, resources: Resources, slug: str, key_id: str | int, host_key: KeyPair) -> str | int:
-        from lab.nodes.digitalocean.resources import DROPLET
-
         try:
             return resources.create(
                 DROPLET,
@@ -364,8 +347,6 @@ class DropletProvider(folders.FolderProvider):
 
     def _list_entries(self) -> Iterator[JSON]:
         """Yield the locally recorded requests, then all resources of the account."""
-        from lab.nodes.digitalocean.resources import DROPLET, FIREWALL, KEY, TAG, iter_resources
-
         client = self._build_client()
         recorded = [json.loads(file.read_text()) for file in self._folders.glob(f"*/{RESOURCES_FILE}")]
         yield from recorded

@@ -15,6 +15,8 @@ import tempfile
 from collections.abc import Callable
 from pathlib import Path
 
+lazy import filelock
+
 from lab.core.disks import name_full_disk
 from lab.core.model import DiskFull, NodeError, UsageError
 from lab.core.signals import repeat_in_thread
@@ -140,8 +142,6 @@ def is_built_unpatched(cache: Path) -> bool:
 
 def replace_unpatched(cache: Path, progress: Callable[[str], None]) -> None:
     """Build an unpatched kernel again. It stays in the cache unless the new one has the patch."""
-    import filelock
-
     if not is_built_unpatched(cache):
         return
     target, _ = find(cache, None)

@@ -8,6 +8,8 @@ from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
+lazy import psutil
+
 from lab.core.texts import printable
 
 LEAST_NAMED_CORES = 0.05
@@ -48,8 +50,6 @@ class BusyProcess:
 
 def find_busiest(seconds: float = 1.0) -> BusyProcess | None:
     """Watch the processes that share this one's CPUs, except its own. A container hides those of its host."""
-    import psutil
-
     lab_pids = {os.getpid(), *(child.pid for child in psutil.Process().children(recursive=True))}
     before_s, _ = _read_processes()
     time.sleep(seconds)
@@ -70,8 +70,6 @@ def describe_busiest(process: BusyProcess | None) -> str:
 
 def _read_processes() -> tuple[Counter[int], dict[int, str]]:
     """Return the CPU seconds and the names by PID. A name can change, as that of a kernel worker does."""
-    import psutil
-
     seconds: Counter[int] = Counter()
     names = {}
     for process in psutil.process_iter(["name", "cpu_times"]):

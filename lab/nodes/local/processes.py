@@ -10,6 +10,8 @@ from collections.abc import Callable, Iterable, Mapping, Sequence, Set
 from pathlib import Path
 from typing import Any
 
+lazy import psutil
+
 from lab.core.model import CleanupError, WaitTimeout
 from lab.nodes.contract import SchedulerTimes
 from lab.nodes.host import Deadline, wait_until
@@ -105,16 +107,12 @@ def is_any_stopped(folder: Path) -> bool:
 
 
 def _find_pids(folder: Path) -> list[int]:
-    import psutil
-
     mark = str(folder.resolve())
     return [pid for pid, variables in _read_all(psutil.pids(), "environ").items() if variables.get(MARK) == mark]
 
 
 def _read_all(pids: Iterable[int], attribute: str) -> dict[int, Any]:
     """Return an attribute of each process, unless that has exited or belongs to another user."""
-    import psutil
-
     values = {}
     for pid in pids:
         with contextlib.suppress(psutil.Error, OSError):
@@ -190,8 +188,6 @@ def _list_threads(leader: int) -> list[Path]:
 
 def list_group(leader: int) -> list[int]:
     """Return the PIDs in a process group."""
-    import psutil
-
     pids = []
     for pid in psutil.pids():
         with contextlib.suppress(OSError):

@@ -6,6 +6,7 @@ import shutil
 import subprocess
 from collections.abc import Mapping
 from pathlib import Path
+lazy import pwd
 
 from lab.core.formatting import MIB, format_gib
 from lab.nodes.local import debian
@@ -63,8 +64,6 @@ def check_memory(node_mib: int) -> Check:
 
 
 def _has_subordinate_ids() -> bool:
-    import pwd
-
     try:
         uid = os.geteuid()
         user = {str(uid), pwd.getpwuid(uid).pw_name}

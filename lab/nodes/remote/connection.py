@@ -6,15 +6,13 @@ import socket
 import threading
 import time
 from collections.abc import Callable
-from typing import TYPE_CHECKING
+
+lazy import paramiko
 
 from lab.core.model import ConnectionLost, LoginRefused, NodeError, TransportError
 from lab.core.signals import WAKE_UP_S, compute_grace_s, defer_signals, has_received_signal
 from lab.nodes.host import discount_outage
 from lab.nodes.ssh import Address, SshHost
-
-if TYPE_CHECKING:
-    import paramiko
 
 log = logging.getLogger(__name__)
 
@@ -175,8 +173,6 @@ class WatchedHost(SshHost):
 
 def _ping(transport: paramiko.Transport) -> None:
     """Make the server answer once a second, as ``ServerAliveInterval`` does, so that silence means an outage."""
-    import paramiko
-
     with contextlib.suppress(paramiko.SSHException, OSError, EOFError):
         while transport.is_active():
             transport.global_request("keepalive@openssh.com")

@@ -174,7 +174,7 @@ def _list_containers(spec: Any, change: Change) -> Iterator[tuple[str, Any]]:
         containers = spec.get(field)
         if field in change.steps[:-1]:
             containers = [follow(change.owner.manifest, change.steps[: change.steps.index(field) + 2])[1]]
-        elif not _CONTAINERS.keys().isdisjoint(change.steps[:-1]):
+        elif any(step in _CONTAINERS for step in change.steps[:-1]):
             continue
         # A manifest that the API server rejects can have anything in place of a list.
         if isinstance(containers, list):

@@ -8,6 +8,7 @@ from lab.core.files import write_atomically
 from lab.core.model import sha256_json
 from lab.report.analysis import OUTDATED_NOTE, Analysis
 from lab.report.summary.foreign_files import move_aside
+lazy from lab.report.summary.pictures import render_file
 
 _DARK_STYLE = "</metadata><style>@media (prefers-color-scheme: dark)"
 """What the lab adds to each of its SVG files. Those of ``--plots`` have no other mark."""
@@ -32,7 +33,5 @@ def update_charts(folder: Path, analysis: Analysis, warn: Callable[[str], None])
         marker = f"<!-- node lab {__version__}, results {digest[:16]} -->\n".encode()
         if file.is_file() and file.read_bytes().endswith(marker):
             continue
-        from lab.report.summary.pictures import render_file
-
         move_aside(file, lambda text: _DARK_STYLE in text, warn)
         write_atomically(file, render_file(analysis, comparison, "svg") + marker)

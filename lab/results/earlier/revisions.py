@@ -30,6 +30,8 @@ from lab.results.earlier import (
 from lab.results.store import Attempt
 from lab.stages.cpu import loads
 from lab.stages.eviction.threshold import LONG_GRACE_S, select_threshold
+lazy from lab.results.earlier import cpu_windows
+lazy from lab.stages import quota
 
 SOURCES = "sources"
 """The key in ``Attempt.extra`` that holds the hash of the experiment's ``manifests/`` folder."""
@@ -182,8 +184,6 @@ def _ran_out_of_tries(attempt: Attempt, experiment: Experiment) -> bool:
     """Return whether ``attempt`` is a cpu measurement that gave up on at least one pod after three invalid tries."""
     if attempt.stage != "cpu":
         return False
-    from lab.results.earlier import cpu_windows
-
     return cpu_windows.ran_out_of_tries(attempt)
 
 
@@ -191,8 +191,6 @@ def _had_uneven_steal(attempt: Attempt, experiment: Experiment) -> bool:
     """Return whether ``attempt`` is a cpu measurement in which one pod met clearly more CPU steal time than another."""
     if attempt.stage != "cpu":
         return False
-    from lab.results.earlier import cpu_windows
-
     return cpu_windows.had_uneven_steal(attempt)
 
 
@@ -271,8 +269,6 @@ def _did_not_wait_for_files(attempt: Attempt, experiment: Experiment) -> bool:
 def _has_further_quotas(attempt: Attempt, experiment: Experiment) -> bool:
     if attempt.stage != "quota" or not experiment.select_objects("quota"):
         return False
-    from lab.stages import quota
-
     return not quota.has_only_default_quota(experiment)
 
 

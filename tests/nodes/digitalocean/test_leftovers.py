@@ -7,7 +7,6 @@ import pytest
 from lab.cli.main import main
 from lab.core.model import NodeError
 from lab.nodes import folders
-from lab.nodes.digitalocean import resources
 from tests.conftest import ROOT
 from tests.nodes.digitalocean.test_provider import cloud, make, open_node  # noqa: F401
 
@@ -48,6 +47,6 @@ def test_a_failed_list_is_not_taken_for_an_empty_account(tmp_path, monkeypatch):
     def fail(client, kind):
         raise NodeError("no answer")
 
-    monkeypatch.setattr(resources, "iter_resources", fail)
+    monkeypatch.setattr("lab.nodes.digitalocean.provider.iter_resources", fail)
 
     assert make(tmp_path).list_warnings() == ["cannot tell whether an earlier run left a droplet: no answer"]

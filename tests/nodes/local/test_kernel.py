@@ -186,8 +186,8 @@ def fetch(tmp_path, monkeypatch):
     """Run `lab fetch` for the kernel alone."""
     monkeypatch.setenv("LAB_CACHE", str(tmp_path))
     monkeypatch.setenv("LAB_ACCEL", "user-mode")
-    monkeypatch.setattr("lab.runner.cells.make_cells", lambda *_: ())
-    monkeypatch.setattr("lab.runner.prebuild.build_missing", Mock())
+    monkeypatch.setattr("lab.cli.fetch.make_cells", lambda *_: ())
+    monkeypatch.setattr("lab.cli.fetch.build_missing", Mock())
     monkeypatch.setattr(LocalProvider, "require_ready", Mock())
     monkeypatch.setattr(LocalProvider, "prepare", Mock())
     return lambda: main(["fetch", "v1.37.1"])
