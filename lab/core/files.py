@@ -7,6 +7,8 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
+from lab.core.presence import exists, is_file
+
 _FREE_SPACE = "free disk space and repeat the command"
 _CHANGE_PERMISSIONS = "change its permissions, or use another folder"
 _ADVICE = {
@@ -33,7 +35,7 @@ def write_atomically(path: Path, content: str | bytes) -> None:
     """Replace a file in one step, creating its folder. Text is written as UTF-8 with its line endings unchanged."""
     data = content.encode() if isinstance(content, str) else content
     with name_failure(path):
-        if path.exists() and not path.is_file():
+        if exists(path) and not is_file(path):
             # Such as /dev/stdout.
             path.write_bytes(data)
             return
@@ -42,7 +44,7 @@ def write_atomically(path: Path, content: str | bytes) -> None:
         temporary = target.with_name(f".{target.name}.{os.getpid()}")
         try:
             temporary.write_bytes(data)
-            if target.exists():
+            if exists(target):
                 shutil.copymode(target, temporary)
             temporary.replace(target)
         finally:

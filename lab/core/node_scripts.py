@@ -9,6 +9,7 @@ from pathlib import Path
 
 from lab.core.bundled import BUNDLED
 from lab.core.model import UsageError, sha256_text
+from lab.core.presence import is_dir, is_file
 
 FOLDER = BUNDLED / "node-scripts"
 SHIPPED = Path(__file__).with_name("shipped_scripts.txt")
@@ -27,7 +28,7 @@ def read_scripts() -> dict[str, str]:
     """Return the scripts in use by name. Backups and binary files are left out."""
     scripts = {}
     for path in sorted(FOLDER.glob("[!.#]*[!~]")):
-        if not path.is_file():
+        if not is_file(path):
             continue
         try:
             scripts[path.name] = path.read_text(encoding="utf-8")
@@ -73,7 +74,7 @@ def list_warnings(experiment_folder: Path) -> list[str]:
     """Return a warning if the experiment, or the clone that contains it, has other scripts than those in use."""
     start = experiment_folder.resolve()
     folders = (parent / FOLDER.name for parent in (start, *start.parents))
-    folder = next(filter(Path.is_dir, folders), FOLDER)
+    folder = next(filter(is_dir, folders), FOLDER)
     if folder.resolve() == FOLDER.resolve():
         return []
     names = [name for name, text in read_scripts().items() if _differs(folder / name, text)]
@@ -86,4 +87,4 @@ def list_warnings(experiment_folder: Path) -> list[str]:
 
 
 def _differs(path: Path, text: str) -> bool:
-    return path.is_file() and path.read_text(encoding="utf-8", errors="replace") != text
+    return is_file(path) and path.read_text(encoding="utf-8", errors="replace") != text

@@ -4,6 +4,7 @@ from collections.abc import Mapping
 from functools import lru_cache
 
 from lab.core.model import JSON, UsageError
+from lab.core.presence import is_file
 from lab.core.texts import read_text
 from lab.experiment.files import Parser
 from lab.experiment.model import Experiment
@@ -31,7 +32,7 @@ def read_items(experiment: Experiment, *, required: bool = False) -> Mapping[str
             raise UsageError(f'{_KEY} is missing: name a file of pods beside manifests/, such as "dry-runs.yaml"')
         return {}
     path = experiment.folder / name
-    if not path.is_file():
+    if not is_file(path):
         raise UsageError(f"{_KEY}: {path} is not a file; its path starts at the folder that has CLAIM.md")
     return _parse_pods(read_text(path), str(path), experiment.parser)
 

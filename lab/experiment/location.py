@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from lab.core.model import UsageError
+from lab.core.presence import exists, is_dir
 
 
 def find_folder(path: Path | None, versions: Sequence[str] = ()) -> Path | None:
@@ -13,13 +14,13 @@ def find_folder(path: Path | None, versions: Sequence[str] = ()) -> Path | None:
 
     ``versions`` are those that the user has asked for, which an error repeats in the command that it suggests.
     """
-    if path and path.exists() and not path.is_dir():
+    if path and exists(path) and not is_dir(path):
         raise UsageError(f"{path} is a file, not the folder of an experiment. {_advise_on_file(path, versions)}")
-    if path and not path.is_dir():
+    if path and not is_dir(path):
         raise UsageError(f"folder {path} does not exist")
     candidates = [path] if path else [Path.cwd(), *Path.cwd().parents]
     for folder in candidates:
-        if (folder / "CLAIM.md").exists():
+        if exists(folder / "CLAIM.md"):
             return folder
     if path:
         raise UsageError(f"{path} is not an experiment: it has no CLAIM.md. Use `lab new FOLDER` or `lab try POD.yaml`")
@@ -41,6 +42,6 @@ def _find_owner(file: Path) -> Path | None:
     """Return the experiment that has this file among its claims, manifests or results."""
     absolute = Path(os.path.abspath(file))
     for entry in (absolute, *absolute.parents):
-        if entry.name in ("CLAIM.md", "manifests", "results") and (entry.parent / "CLAIM.md").exists():
+        if entry.name in ("CLAIM.md", "manifests", "results") and exists(entry.parent / "CLAIM.md"):
             return entry.parent if file.is_absolute() else Path(os.path.relpath(entry.parent))
     return None

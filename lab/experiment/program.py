@@ -5,6 +5,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from lab.core.model import UsageError, sha256_json
+from lab.core.presence import exists, is_dir, is_file
 from lab.manifest.read import is_special_file
 from lab.nodes.host import compute_sha256
 
@@ -24,13 +25,13 @@ class Program:
         # Remote workers receive only the experiment's folder.
         if not path.resolve().is_relative_to(folder.resolve()):
             problem = f"it must be in {folder}"
-        elif not path.exists():
+        elif not exists(path):
             problem = "there is no such file or folder"
-        elif path.is_dir() and not (path / "go.mod").exists():
+        elif is_dir(path) and not exists(path / "go.mod"):
             problem = "the folder has no go.mod; name a Go module or an executable file"
         elif is_special_file(path):
             problem = "it is not a regular file"
-        elif path.is_file() and not os.access(path, os.X_OK):
+        elif is_file(path) and not os.access(path, os.X_OK):
             problem = f"it is not executable: chmod +x {path}"
         if problem:
             raise UsageError(f"node.program: {path}: {problem}")
@@ -39,7 +40,7 @@ class Program:
     @property
     def is_module(self) -> bool:
         """Whether the program is a Go module, which must be built."""
-        return self.path.is_dir()
+        return is_dir(self.path)
 
     def digest(self) -> str:
         """Return the SHA-256 of the file, or of all files of the module, because Go can embed any of them."""
@@ -47,7 +48,7 @@ class Program:
             return compute_sha256(self.path)
         checksums = {}
         for path in sorted(self.path.rglob("*")):
-            if path.is_file():
+            if is_file(path):
                 name = path.relative_to(self.path).as_posix()
                 checksums[name] = compute_sha256(path)
         return sha256_json(checksums)

@@ -4,6 +4,7 @@ import re
 from collections.abc import Collection, Iterator
 from pathlib import Path
 
+from lab.core.presence import exists, is_dir
 from lab.manifest.read import MANIFEST_SUFFIXES
 
 WHAT_IS_READ = "only cases.toml, its templates, and .yaml, .yml and .json files in manifests/ are"
@@ -18,13 +19,13 @@ _IRRELEVANT = re.compile(
 
 def describe_unread(folder: Path, known: Collection[Path]) -> Iterator[str]:
     """Yield a warning for every entry that is not a manifest, irrelevant, or ``known`` to be used or reported."""
-    if not folder.is_dir():
+    if not is_dir(folder):
         return
     for path in sorted(folder.iterdir()):
         is_hidden = path.name.startswith(".")
         if path in known:
             continue
-        if path.is_dir() and not (is_hidden or path.is_symlink()):
+        if is_dir(path) and not (is_hidden or path.is_symlink()):
             yield from describe_unread(path, known)
         elif reason := _explain(path, known):
             yield f"{path} is not read: {reason}"
@@ -34,7 +35,7 @@ def _explain(path: Path, known: Collection[Path]) -> str:
     is_hidden = path.name.startswith(".")
     if _IRRELEVANT.fullmatch(path.name):
         return ""
-    if path.is_dir():
+    if is_dir(path):
         if not any(_may_be_lost(entry, known) for entry in path.rglob("*")):
             return ""
         if not is_hidden:
@@ -44,9 +45,9 @@ def _explain(path: Path, known: Collection[Path]) -> str:
     if path.name.lower().endswith(MANIFEST_SUFFIXES):
         # The reader of the manifests reports one that it cannot open.
         return ""
-    return WHAT_IS_READ if path.exists() else "it is a broken link"
+    return WHAT_IS_READ if exists(path) else "it is a broken link"
 
 
 def _may_be_lost(path: Path, known: Collection[Path]) -> bool:
-    is_plain_folder = path.is_dir() and not path.is_symlink()
+    is_plain_folder = is_dir(path) and not path.is_symlink()
     return not (is_plain_folder or path in known or _IRRELEVANT.fullmatch(path.name))

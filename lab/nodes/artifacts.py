@@ -10,6 +10,7 @@ from pathlib import Path
 from lab.core.disks import name_full_disk
 from lab.core.files import write_atomically
 from lab.core.model import UsageError
+from lab.core.presence import exists, is_file
 from lab.nodes.host import compute_sha256
 
 CHECKSUMS = "SHA256SUMS"
@@ -19,7 +20,7 @@ EXPORT_ADVICE = "copy the folder again, or export it again with `lab fetch VERSI
 def read_checksums(folder: Path) -> dict[str, str]:
     """Return the SHA-256 of each listed file by relative path."""
     file = folder / CHECKSUMS
-    if not file.exists():
+    if not exists(file):
         return {}
     entries = re.findall(r"^(\w+) [ *](?:\./)?(.+)$", file.read_text(errors="replace"), re.MULTILINE)
     return {name: sha256 for sha256, name in entries}
@@ -41,14 +42,14 @@ def verify(folder: Path, path: Path, *, required: bool = False) -> None:
 def _has_damaged_list(folder: Path) -> bool:
     """Report whether the list of checksums is empty, is cut within a line, or has a line without a checksum."""
     file = folder / CHECKSUMS
-    if not file.exists():
+    if not exists(file):
         return False
     text = file.read_text(errors="replace")
     lines = [line for line in text.splitlines() if line.strip() and not line.startswith("#")]
     if not lines or not all(re.search(r"\b[0-9a-fA-F]{64}\b", line) for line in lines):
         return True
     last_name = lines[-1][64:].lstrip(" *")
-    return not text.endswith("\n") and not (folder / last_name).is_file()
+    return not text.endswith("\n") and not is_file(folder / last_name)
 
 
 @contextmanager
@@ -61,7 +62,7 @@ def add(folder: Path, name: str) -> Iterator[Path]:
         yield partial
         checksums = read_checksums(folder) | {name: compute_sha256(partial)}
         partial.replace(target)
-    existing = sorted(file for file in checksums if (folder / file).exists())
+    existing = sorted(file for file in checksums if exists(folder / file))
     lines = [f"{checksums[file]}  {file}\n" for file in existing]
     write_atomically(folder / CHECKSUMS, "".join(lines))
 

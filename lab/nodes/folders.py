@@ -18,6 +18,7 @@ lazy import fcntl
 
 from lab.core.files import write_atomically
 from lab.core.model import UsageError
+from lab.core.presence import exists, is_dir
 from lab.nodes.contract import NodeRecord, Provider
 from lab.nodes.ssh import Address
 
@@ -66,7 +67,7 @@ class FolderProvider(Provider):
             provider=self.name,
             state=state,
             is_left_over=state == LEFT_OVER,
-            kubeconfig=str(kubeconfig) if kubeconfig.exists() else None,
+            kubeconfig=str(kubeconfig) if exists(kubeconfig) else None,
         )
 
     def _has_stopped(self, folder: Path) -> bool:
@@ -135,7 +136,7 @@ def anonymize(text: str) -> str:
 
 def load_address(folder: Path) -> Address:
     """Load the node's SSH address. Raise UsageError if the node is still being created."""
-    if not (folder / ADDRESS).exists():
+    if not exists(folder / ADDRESS):
         raise UsageError(f"node {folder.name} is not reachable yet")
     data = json.loads((folder / ADDRESS).read_text())
     for name in ("identity", "known_hosts"):
@@ -156,8 +157,8 @@ def find(parent: Path, node_id: str) -> Path:
 def _read_expiry(folder: Path) -> float:
     """Return the Unix time until which a node is kept, or 0 if it is not kept."""
     file = folder / KEPT
-    return float(file.read_text()) if file.exists() else 0.0
+    return float(file.read_text()) if exists(file) else 0.0
 
 
 def _list_folders(parent: Path) -> list[Path]:
-    return sorted(filter(Path.is_dir, parent.iterdir())) if parent.is_dir() else []
+    return sorted(filter(is_dir, parent.iterdir())) if is_dir(parent) else []

@@ -13,6 +13,7 @@ from pathlib import Path
 lazy import paramiko
 
 from lab.core.model import UsageError
+from lab.core.presence import is_file
 from lab.nodes.host import Command, LocalHost
 from lab.nodes.ssh import Address
 
@@ -23,7 +24,7 @@ LOOPBACK = ("127.0.0.1", "::1", "localhost")
 def resolve(destination: str, identity: Path | None) -> Address:
     """Return the address of ``[user@]host[:port]``. Arguments override the configuration; the default user is root."""
     user, alias, port = _parse_destination(destination)
-    if identity is not None and not identity.is_file():
+    if identity is not None and not is_file(identity):
         raise UsageError(f"--identity {identity}: there is no such file")
     config = _read_config(alias, user, port)
 
@@ -73,7 +74,7 @@ def _find_files(names: list[str], tokens: dict[str, str]) -> list[str]:
     for name in names:
         path = Path(re.sub("%.", expand, name)).expanduser()
         # A public key stands for a key in the agent.
-        if path.is_file() and path.suffix != ".pub":
+        if is_file(path) and path.suffix != ".pub":
             files.append(str(path.absolute()))
     return files
 
@@ -81,7 +82,7 @@ def _find_files(names: list[str], tokens: dict[str, str]) -> list[str]:
 def _read_config(alias: str, user: str | None, port: str | None) -> dict[str, list[str]]:
     """Return a host's options by lowercase name. OpenSSH is preferred, because paramiko does not follow Include."""
     path = Path.home() / ".ssh" / "config"
-    if not path.is_file():
+    if not is_file(path):
         return {}
     if shutil.which("ssh") is None:
         return _read_with_paramiko(path, alias)

@@ -8,6 +8,7 @@ from pathlib import Path
 
 from lab.claims import language
 from lab.core.model import EXIT_OK, Cell, LabError, UsageError
+from lab.core.presence import exists
 from lab.results.cached import CachedStore
 from lab.results.contrast import list_other_causes
 from lab.results.reading import Reading
@@ -188,7 +189,7 @@ def _plan_job(folder: Path, version: str, plan_run: PlanRun, open_store: Callabl
         raise _Unsuitable(f"its claims need a stage that `lab run` skips by default: {', '.join(sorted(missing))}")
     if "steps" in claimed and not lab.experiment.steps:
         raise _Unsuitable("it needs an upgrade path: see its CLAIM.md")
-    if not all(archive.exists() for archive in lab.experiment.images.values()):
+    if not all(exists(archive) for archive in lab.experiment.images.values()):
         raise _Unsuitable("its images are not built: see its CLAIM.md")
     stages = tuple(stage for stage in plan.stages if stage.name in claimed)
     plan = replace(plan, stages=stages)

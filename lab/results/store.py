@@ -35,6 +35,7 @@ from typing import Any, Self
 from lab import __version__
 from lab.core.files import name_failure, write_atomically
 from lab.core.model import JSON, Cell, Environment, Raw, ResultsError, Stamp, mask_secrets
+from lab.core.presence import exists, is_dir
 from lab.nodes.host import compute_sha256
 from lab.results import archive, reference
 
@@ -313,7 +314,7 @@ class Store:
             folders += [root / cell.name / stage for stage in stages]
         for folder in folders:
             ancestors = folder.absolute().parents
-            existing = next(path for path in (folder, *ancestors) if path.exists())
+            existing = next(path for path in (folder, *ancestors) if exists(path))
             with name_failure(existing), tempfile.TemporaryFile(dir=existing, buffering=0) as probe:
                 probe.write(bytes(PROBE_BYTES))
                 # A short write succeeds, so only the next one shows that the disk is full.
@@ -422,7 +423,7 @@ def _read_file(folder: Path, packed: archive.Files | None, name: str) -> bytes:
 
 def _list_numbered(results: Path) -> list[Path]:
     """Return the folders below ``results`` that are named like a stored measurement, such as ``0001-7c1e09ab``."""
-    return sorted(path for path in results.glob("[!_.]*/[!.]*/[0-9][0-9][0-9][0-9]*") if path.is_dir())
+    return sorted(path for path in results.glob("[!_.]*/[!.]*/[0-9][0-9][0-9][0-9]*") if is_dir(path))
 
 
 def _read_packed_attempts(
@@ -457,7 +458,7 @@ def _is_remnant(folder: Path) -> bool:
 
     When Git deletes a measurement, the folder remains if it contains an untracked file, such as ``.DS_Store``.
     """
-    if (folder / SUMS).exists() or (folder / "stamp.json").exists():
+    if exists(folder / SUMS) or exists(folder / "stamp.json"):
         return False
     return not any(path.suffix in _OUTPUT_SUFFIXES for path in folder.glob("raw/[!.]*"))
 

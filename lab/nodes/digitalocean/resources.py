@@ -11,6 +11,7 @@ from typing import Any, NamedTuple
 
 from lab.core.files import write_atomically
 from lab.core.model import JSON, CleanupError, NodeError, ProviderRefusal
+from lab.core.presence import exists
 from lab.nodes.digitalocean.api import ApiError, Client
 from lab.nodes.host import Deadline, wait_until
 from lab.nodes.names import CloudName
@@ -84,7 +85,7 @@ class Resources:
         self.client = client
         self.name = str(name)
         self._file = file
-        if file.exists():
+        if exists(file):
             stored = json.loads(file.read_text())["asked"]
             self.requested = {path: CreationRequest(*fields) for path, fields in stored.items()}
         else:

@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import IO
 
 from lab.core.model import UsageError
+from lab.core.presence import is_file
 from lab.preparation.images.reference import Reference
 
 INSPECT_S = 300
@@ -52,7 +53,7 @@ def extract_error(log: str) -> str:
 
 def locate_in_archive(archive: Path, reference: Reference, scratch: Path) -> str:
     """Return skopeo's name for the only image of an archive, or else for the one that has the reference."""
-    if not archive.is_file():
+    if not is_file(archive):
         raise UsageError(f"the archive {archive} does not exist; build it or correct the path")
     try:
         staged = _stage(archive, scratch / "archive")

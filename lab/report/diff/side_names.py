@@ -7,6 +7,7 @@ from itertools import product
 from pathlib import Path
 
 from lab.core.model import Cell, UsageError
+from lab.core.presence import is_dir
 from lab.core.version import Version
 from lab.kubernetes.binaries.cell_names import is_build_folder, list_named_cells
 from lab.report.analysis import Analysis
@@ -113,7 +114,7 @@ def _offer_names(cells: Sequence[Cell], folder: str, analyses: Sequence[Analysis
 
 def _split_folder(name: str) -> tuple[str, str]:
     """Return the folder of results and the name of the cell in it. Either may be empty."""
-    if Path(name).is_dir() and not is_build_folder(name):
+    if is_dir(Path(name)) and not is_build_folder(name):
         return name, ""
     before, _, last = name.rpartition(":")
     # After the colon, gates start with a name that has none of the dots of a version.

@@ -6,6 +6,7 @@ from pathlib import Path
 from lab import __version__
 from lab.core.files import write_atomically
 from lab.core.model import sha256_json
+from lab.core.presence import is_file
 from lab.report.analysis import OUTDATED_NOTE, Analysis
 from lab.report.summary.foreign_files import move_aside
 lazy from lab.report.summary.pictures import render_file
@@ -31,7 +32,7 @@ def update_charts(folder: Path, analysis: Analysis, warn: Callable[[str], None])
         marks = [OUTDATED_NOTE] if comparison.is_outdated else []
         digest = sha256_json([attempts, list(analysis.labels.items()), *marks])
         marker = f"<!-- node lab {__version__}, results {digest[:16]} -->\n".encode()
-        if file.is_file() and file.read_bytes().endswith(marker):
+        if is_file(file) and file.read_bytes().endswith(marker):
             continue
         move_aside(file, lambda text: _DARK_STYLE in text, warn)
         write_atomically(file, render_file(analysis, comparison, "svg") + marker)

@@ -4,6 +4,7 @@ import re
 from collections.abc import Callable, Sequence
 
 from lab.core.files import write_atomically
+from lab.core.presence import is_file
 from lab.core.texts import read_if_possible, read_text
 from lab.experiment.model import Experiment
 from lab.report.analysis import Analysis
@@ -59,4 +60,4 @@ def format_upgrades(attempts: Sequence[Reading], experiment: Experiment) -> str:
 def read_notes(store: Store) -> str:
     """Return the user's ``notes.md``, or an empty string."""
     notes = store.root / "notes.md"
-    return read_text(notes) if notes.is_file() else ""
+    return read_text(notes) if is_file(notes) else ""

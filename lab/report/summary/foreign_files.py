@@ -4,6 +4,7 @@ import hashlib
 from collections.abc import Callable
 from pathlib import Path
 
+from lab.core.presence import is_file
 from lab.core.texts import read_if_possible
 
 
@@ -12,7 +13,7 @@ def move_aside(path: Path, is_generated: Callable[[str], bool], warn: Callable[[
 
     The new name has a digest of the content, so it cannot be that of a file with other content.
     """
-    if not path.is_file() or is_generated(read_if_possible(str(path))):
+    if not is_file(path) or is_generated(read_if_possible(str(path))):
         return
     content = path.read_bytes()
     if not content:
