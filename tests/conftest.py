@@ -27,7 +27,7 @@ ROOT = Path(__file__).resolve().parent.parent
 USER_CACHE = Path(os.environ.get("LAB_CACHE") or platformdirs.user_cache_dir("node-lab"))
 NEWEST = "v1.37.1"
 NO_BINARIES = "no Kubernetes binaries"
-CORES = len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count() or 1
+CORES = os.process_cpu_count() or 1
 MOST_WORKERS = 4
 NODE_SLOTS = max(1, CORES // 2)
 """How many files may use real components at a time. A file boots at most two nodes at once."""

@@ -77,10 +77,7 @@ def unpack(archive: Path, target: Path) -> None:
     ):
         partial = Path(scratch, target.name)
         for member in tar:
-            # Extraction filters need Python 3.11.4, which Debian 12 lacks.
             if not member.isfile() or not re.fullmatch(r"\w[\w.+-]*", member.name):
                 raise UsageError(f"{archive} has the unexpected entry {member.name!r}; {EXPORT_ADVICE}")
-            partial.mkdir(exist_ok=True)
-            tar.makefile(member, partial / member.name)
-            (partial / member.name).chmod(member.mode & 0o755)
+            tar.extract(member, partial)
         partial.rename(target)

@@ -5,6 +5,7 @@ from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, field
+from itertools import batched
 from pathlib import Path
 
 from lab.core.model import Cell, NodeError
@@ -66,8 +67,8 @@ class Servers:
         size = max(2, len(os.sched_getaffinity(0)))
         exchanges: dict[Cell, Exchange] = {}
         with interrupt_on_signal():
-            for start in range(0, len(cells), size):
-                exchanges |= self._ask_together(cells[start : start + size], source)
+            for batch in batched(cells, size, strict=False):
+                exchanges |= self._ask_together(batch, source)
         if not exchanges:
             raise NodeError("no API server has answered; see the errors above")
         return exchanges

@@ -15,7 +15,6 @@ _ACTION_LINE = re.compile(r"^[ \t]*\{\{[^}]*\}\}[ \t]*$", re.MULTILINE)
 _ACTION = re.compile(r"\{\{.*?\}\}")
 _PLACEHOLDER = re.compile(r"""("(?:\\.|[^"\\\n])*"|'[^'\n]*')|\{\{.*?\}\}|\$\{.*?\}""")
 """Matches a placeholder, or (group 1) a quoted string, in which placeholders are valid TOML."""
-_LINE = re.compile(r"\(at line (\d+)")
 _VALUE = re.compile(r"=.*")
 
 
@@ -33,9 +32,9 @@ def read_toml(text: str) -> dict[str, Any]:
         try:
             return tomllib.loads("\n".join(lines))
         except tomllib.TOMLDecodeError as error:
-            position = _LINE.search(str(error))
-            number = int(position[1]) - 1 if position else len(lines)
-            line = lines[number].strip() if number < len(lines) else ""
+            number = error.lineno - 1
+            # An error at the end of the document is not about its last line.
+            line = lines[number].strip() if error.pos < len(error.doc) else ""
             # Dropping a table header would hide the table.
             if not line or (line.startswith("[") and "Cannot declare" not in str(error)):
                 raise
