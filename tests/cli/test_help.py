@@ -42,6 +42,13 @@ def test_help_fits_and_breaks_no_word(read_help, name):
             assert word in text
 
 
+@pytest.mark.parametrize("name", ["--help", "run"])
+def test_a_flag_is_shown_without_a_value(read_help, name):
+    text = read_help(name)
+    assert "--help" in text
+    assert not re.search(r"<bool>|--\S+ +<list", text)
+
+
 @pytest.mark.parametrize("name", NAMES)
 def test_a_paragraph_fills_its_lines(read_help, name):
     description, _, _ = read_help(name).partition("╭")

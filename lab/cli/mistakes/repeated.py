@@ -5,8 +5,9 @@ import shlex
 from itertools import pairwise
 from typing import Any
 
-from typer.core import TyperCommand, TyperOption
+from typer.core import TyperOption
 
+from lab.cli.help import Command
 from lab.cli.installed import format_program
 from lab.cli.mistakes.commas import join_lists, split_versions
 from lab.cli.mistakes.misplaced import CommandLine, check_operands, reject_implied_flags
@@ -14,7 +15,7 @@ from lab.core.model import UsageError
 from lab.terminal import console
 
 
-class WarningCommand(TyperCommand):
+class WarningCommand(Command):
     """A subcommand that names the values that it ignores, and corrects a list without commas or a misplaced operand."""
 
     def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
