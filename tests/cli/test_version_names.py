@@ -36,7 +36,8 @@ def lab(experiment, node, capfd):
 def droplets(node, monkeypatch):
     """Nodes that run k3s. They count as local ones, whose processes start faster."""
     node.name = "digitalocean"
-    monkeypatch.setattr("lab.cli.run.planning.choose_distro", lambda *_: "k3s")
+    for module in ("run.planning", "bisect"):
+        monkeypatch.setattr(f"lab.cli.{module}.choose_distro", lambda *_: "k3s")
 
 
 def name_run(versions):
