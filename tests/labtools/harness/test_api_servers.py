@@ -68,14 +68,21 @@ def test_class_and_quota_response_match_the_api_server(server):
     counted: Counter[tuple[str, str]] = Counter()
     phases = [hypothesis.Phase.generate, hypothesis.Phase.shrink]
 
-    @hypothesis.settings(max_examples=server.pods, database=None, phases=phases)
-    @hypothesis.given(pods())
-    def sent(drawn: DrawnPod) -> None:
-        compare(server, drawn, counted)
+    def send(strategy, count):
+        @hypothesis.settings(max_examples=count, database=None, phases=phases)
+        @hypothesis.given(strategy)
+        def sent(drawn: DrawnPod) -> None:
+            compare(server, drawn, counted)
 
-    sent()
+        sent()
+
+    send(pods(), server.pods)
     admitted = sum(number for (kind, _), number in counted.items() if kind == "class")
     assert admitted >= LEAST_ADMITTED * server.pods
+    # The examples change with the version of Python and the constants in the source, and can miss a shape.
+    for shape in SHAPES:
+        if not counted["shape", shape]:
+            send(pods((shape,)), 20)
     covered = [("shape", name) for name in SHAPES]
     covered += [("class", name) for name in ("BestEffort", "Burstable", "Guaranteed")]
     assert [key for key in covered if not counted[key]] == []
