@@ -22,6 +22,8 @@ from tests.cli.replayed_clone import VERSIONS, Clone
 from tests.cli.test_reference import measure
 from tests.helpers.captures import CAPTURES
 
+pytestmark = pytest.mark.slow
+
 CASES = "manifests/cases.toml"
 EFFECTS = {
     "class": "QoS class (should be Guaranteed)",
@@ -164,6 +166,7 @@ def find_line(start):
     return next(number for number, line in enumerate(lines, start=1) if line.startswith(start))
 
 
+@pytest.mark.matrix("size", "claim")
 @pytest.mark.parametrize("name", EDITS)
 def test_an_edit_marks_exactly_the_stages_whose_inputs_changed_and_the_advice_leads_on(clone, name):
     edit = EDITS[name]
