@@ -5,7 +5,7 @@ its own Git work tree, or into a path on the command line. It may never lead int
 """
 
 import os
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
 from pathlib import Path
 
@@ -35,7 +35,7 @@ def find_leaving_link(path: str | Path) -> str | None:
     return None
 
 
-def search_folder(folder: str) -> str | None:
+def search_folder(folder: str, is_ignored: Callable[[str], bool] = lambda path: False) -> str | None:
     """Return a link that leaves the input from anywhere in a directory, following the other links as helm does."""
     if link := find_leaving_link(folder):
         return link
@@ -47,21 +47,21 @@ def search_folder(folder: str) -> str | None:
         visited.add(os.path.realpath(directory))
         for name in sorted([*folders, *files]):
             path = os.path.join(directory, name)
-            if (os.path.islink(path) or _is_git(name)) and (link := find_leaving_link(path)):
+            if (os.path.islink(path) or is_git(name)) and (link := find_leaving_link(path)) and not is_ignored(path):
                 return link
-        folders[:] = [name for name in folders if not _is_git(name)]
+        folders[:] = [name for name in folders if not (is_git(name) or is_ignored(os.path.join(directory, name)))]
     return None
 
 
 def find_git_path(path: str) -> str | None:
     """Return the name of a path that leads into ``.git`` without any link, unless the command line names it."""
-    is_in_git = any(map(_is_git, Path(path).parts)) and not _may_reach(Path(path), path)
+    is_in_git = any(map(is_git, Path(path).parts)) and not _may_reach(Path(path), path)
     return _name_briefly(Path(path)) if is_in_git else None
 
 
 def has_git(folder: str) -> bool:
     """Return whether a directory has ``.git`` at any depth."""
-    return any(any(map(_is_git, folders)) for _, folders, _ in os.walk(folder))
+    return any(any(map(is_git, folders)) for _, folders, _ in os.walk(folder))
 
 
 def describe(link: str) -> str:
@@ -101,13 +101,13 @@ def _list_links(path: str | Path) -> Iterator[Path]:
 def _may_reach(link: Path, target: str) -> bool:
     work_trees = [folder for folder in link.parents if (folder / _GIT).exists()]
     for root in (*work_trees[:1], *_named_paths):
-        if Path(target).is_relative_to(root) and not any(map(_is_git, Path(target).relative_to(root).parts)):
+        if Path(target).is_relative_to(root) and not any(map(is_git, Path(target).relative_to(root).parts)):
             return True
     return False
 
 
-def _is_git(name: str) -> bool:
-    """Some file systems ignore the case."""
+def is_git(name: str) -> bool:
+    """Return whether a file has the name ``.git``. Some file systems ignore the case."""
     return name.casefold() == _GIT
 
 

@@ -23,6 +23,7 @@ from labtools.links import find_leaving_link, read_text
 MAX_UNPACKED_MIB = 100
 """Helm's own limit for an archive."""
 _MAX_DEPTH = 10
+_IGNORE_FILE = ".helmignore"
 _STRING = re.compile(r'"([^"]+)"')
 _VERB = re.compile(r"%\w")
 
@@ -229,17 +230,28 @@ class Chart:
         return [path for path in paths if self.may_read(path) and not path.startswith(("templates/", "charts/"))]
 
     def _drop_ignored(self, names: list[str]) -> list[str]:
-        """Return the names that ``.helmignore`` leaves in a directory. If it has a negation, that is all of them."""
-        is_outermost = self.is_linked or (self._depth == 0 and self._members is None)
-        text = (self.read(".helmignore") or "") if is_outermost else ""
-        lines = [line.strip() for line in text.splitlines()]
-        if any(line.startswith("!") for line in lines):
-            return names
-        patterns = [line for line in lines if line and not line.startswith("#")]
+        """Return the names that ``.helmignore`` leaves in a directory."""
         parts = {part for name in names for part in name.split("/")}
         # Most patterns match no part of any path.
-        patterns = [pattern for pattern in patterns if fnmatch.filter(parts, pattern.strip("/").split("/")[0])]
+        patterns = [pattern for pattern in self._ignored if fnmatch.filter(parts, pattern.strip("/").split("/")[0])]
         return [name for name in names if not any(_is_ignored(name, pattern) for pattern in patterns)]
+
+    def ignores(self, path: str) -> bool:
+        """Return whether ``.helmignore`` keeps helm from a file or a directory on disk."""
+        name = Path(path).relative_to(self.location.file).as_posix()
+        if os.path.isdir(path):
+            name += "/"
+        return name != _IGNORE_FILE and any(_is_ignored(name, pattern) for pattern in self._ignored)
+
+    @cached_property
+    def _ignored(self) -> list[str]:
+        """The patterns of ``.helmignore``. If it has a negation, none counts."""
+        is_outermost = self.is_linked or (self._depth == 0 and self._members is None)
+        text = (self.read(_IGNORE_FILE) or "") if is_outermost else ""
+        lines = [line.strip() for line in text.splitlines()]
+        if any(line.startswith("!") for line in lines):
+            return []
+        return [line for line in lines if line and not line.startswith("#")]
 
     @cached_property
     def _file_patterns(self) -> set[str]:

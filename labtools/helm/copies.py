@@ -22,12 +22,13 @@ _ARCHIVES: dict[Hashable, bytes] = {}
 def complete(chart: Chart, emptied: Collection[Location] = ()) -> Iterator[str | None]:
     """Yield a copy with the local and the downloaded dependencies in ``charts``; None if it would not differ.
 
-    It has no ``.git``, where CI keeps its token, because a template can read and quote every file of its chart.
-    Raise ToolFailure for a fault of the machine. After any other failure, helm names the dependency that is missing.
+    A template can read and quote every file of its chart. So the copy has no ``.git``, where CI keeps its token, and
+    nothing that ``.helmignore`` names, where a link may leave the input.
+    Raise ToolFailure for a fault of the machine, or if only a copy is safe. Otherwise, helm names what is wrong.
     """
-    has_git = links.has_git(chart.location.file)
+    is_unsafe = links.has_git(chart.location.file) or bool(links.search_folder(chart.location.file))
     is_incomplete = any(part.is_linked or part.downloads or part.dropped for part, _ in chart.walk())
-    if not (emptied or has_git or is_incomplete):
+    if not (emptied or is_unsafe or is_incomplete):
         yield None
         return
     with scratch_directory("lab-chart-") as folder:
@@ -35,9 +36,10 @@ def complete(chart: Chart, emptied: Collection[Location] = ()) -> Iterator[str |
         try:
             _copy(chart, copy, emptied)
         except OSError as error:
-            if has_git:
-                raise
-            _require_no_fault(programs.ToolResult.from_os_error(error))
+            result = programs.ToolResult.from_os_error(error)
+            if is_unsafe:
+                raise programs.ToolFailure(result) from error
+            _require_no_fault(result)
             yield None
         else:
             yield copy
@@ -50,16 +52,12 @@ def _require_no_fault(result: programs.ToolResult) -> None:
 
 def _copy(chart: Chart, target: str, emptied: Collection[Location]) -> None:
     if not os.path.exists(target):
-        shutil.copytree(chart.location.file, target, ignore=shutil.ignore_patterns(".git"))
-        # The copy of a read-only directory is read-only.
-        for folder, _, _ in os.walk(target):
-            os.chmod(folder, 0o700)
+        _copy_folder(chart, chart.location.file, target)
     for name in chart.templates:
-        if chart.location.join(name) in emptied:
-            Path(target, name).unlink()
-            Path(target, name).touch()
+        if chart.location.join(name) in emptied and Path(target, name).exists():
+            Path(target, name).write_bytes(b"")
     for name in chart.dropped:
-        Path(target, "charts", name).unlink()
+        Path(target, "charts", name).unlink(missing_ok=True)
     for number, archive in enumerate(chart.downloads):
         write_atomically(Path(target, "charts", f"downloaded-{number}.tgz"), archive)
     subcharts = dict.fromkeys(entry.chart for entry in chart.dependencies if not entry.chart.is_packed)
@@ -68,8 +66,23 @@ def _copy(chart: Chart, target: str, emptied: Collection[Location]) -> None:
             source = (os.path.realpath(subchart.location.file), *subchart.downloads)
             _ARCHIVES[source] = _ARCHIVES.get(source) or _pack(subchart)
             write_atomically(Path(target, "charts", f"linked-{number}.tgz"), _ARCHIVES[source])
+        elif os.path.exists(folder := os.path.join(target, "charts", os.path.basename(subchart.location.file))):
+            _copy(subchart, folder, emptied)
+
+
+def _copy_folder(chart: Chart, source: str, target: str) -> None:
+    """Copy what helm would read, without the permissions. Stop at the first file that cannot be copied."""
+    os.mkdir(target)
+    for name in os.listdir(source):
+        path = os.path.join(source, name)
+        if links.is_git(name) or chart.ignores(path):
+            continue
+        if os.path.islink(path) and (link := links.find_leaving_link(path)):
+            raise programs.ToolFailure(programs.ToolResult(error=links.describe(link)))
+        if os.path.isdir(path):
+            _copy_folder(chart, path, os.path.join(target, name))
         else:
-            _copy(subchart, os.path.join(target, "charts", os.path.basename(subchart.location.file)), emptied)
+            shutil.copyfile(path, os.path.join(target, name))
 
 
 def _pack(chart: Chart) -> bytes:

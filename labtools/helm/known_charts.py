@@ -48,9 +48,10 @@ class Charts:
 
 def find_link(folder: str) -> str | None:
     """Return a link through which helm would leave the input, from a chart or from one of its local dependencies."""
-    if link := links.search_folder(folder):
+    root = Chart.open(folder)
+    if link := links.search_folder(root.location.file, root.ignores):
         return link
-    for chart, _ in Chart.open(folder).walk():
+    for chart, _ in root.walk():
         repositories = [] if chart.is_packed else [str(entry.get("repository")) for entry in chart.declared]
         for path in (name.removeprefix("file://") for name in repositories if name.startswith("file://")):
             if link := links.search_folder(os.path.join(chart.location.file, path)):

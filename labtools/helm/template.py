@@ -48,13 +48,16 @@ def run_templates(
         try:
             root = Path(stack.enter_context(scratch_directory("lab-charts-")))
             jobs = {root / str(number): call for number, call in enumerate(calls)}
-            commands = [
-                _format_command(call, locate(call.chart, call.emptied), output) for output, call in jobs.items()
-            ]
-            results = programs.run_all(commands, access=access, may_blame_helm=may_blame_helm)
-            return [_collect(result, output) for result, output in zip(results, jobs, strict=True)]
-        except ToolFailure as failure:
-            return [failure.result] * len(calls)
+            results = {}
+            commands = {}
+            for output, call in jobs.items():
+                try:
+                    commands[output] = _format_command(call, locate(call.chart, call.emptied), output)
+                except ToolFailure as failure:
+                    results[output] = failure.result
+            printed = programs.run_all(list(commands.values()), access=access, may_blame_helm=may_blame_helm)
+            results |= zip(commands, printed, strict=True)
+            return [_collect(results[output], output) for output in jobs]
         except OSError as error:
             return [ToolResult.from_os_error(error)] * len(calls)
 

@@ -138,3 +138,38 @@ def test_a_kustomization_that_names_a_file_in_git_is_not_built(capfd, kustomizat
     output = " ".join("".join(capfd.readouterr()).split())
     assert "private-name" not in output
     assert ".git/pod.yaml is in .git, which is never read" in output
+
+
+def scan_names(capfd, *arguments):
+    main(["scan", "--json", *arguments])
+    document = json.loads(capfd.readouterr().out)
+    return [finding["name"] for finding in document["findings"]], str(document["not_evaluated"])
+
+
+@needs_helm
+@pytest.mark.parametrize("has_git", [False, True])
+@pytest.mark.parametrize(
+    ("pattern", "target"),
+    [("venv/", "../../../../outside/pod.yaml"), ("python", "../../../../outside/pod.yaml"), ("/venv", "missing")],
+)
+def test_what_helm_ignores_neither_stops_a_chart_nor_reaches_it(capfd, has_git, pattern, target):
+    template = POD.replace("NAME", 'web{{ .Files.Get "venv/python" | len }}')
+    write(in_chart(**{"templates/pod.yaml": template, ".helmignore": pattern, "venv/python": f"-> {target}"}))
+    if has_git:
+        Path("deploy/shop/.git").mkdir()
+
+    names, _ = scan_names(capfd, "deploy", "--render")
+
+    assert names == ["web0"]
+
+
+@needs_helm
+def test_a_chart_that_cannot_be_copied_names_the_file_and_leaves_the_others(capfd):
+    write(in_chart(**{"templates/pod.yaml": CLEAN, ".git/HEAD": "", "notes": "-> missing"}))
+    write({"deploy/web/Chart.yaml": CHART, "deploy/web/templates/pod.yaml": POD.replace("NAME", "{{ print 1 }}a")})
+
+    names, not_evaluated = scan_names(capfd, "deploy", "--render")
+
+    assert names == ["1a"]
+    assert "deploy/shop/notes" in not_evaluated
+    assert "deploy/web" not in not_evaluated
