@@ -42,3 +42,10 @@ def test_a_plan_does_not_leave_out_the_manifests_of_a_closed_folder(experiment):
     assert result.returncode != 0
     assert "Permission denied" in result.stderr
     assert "namespace.yaml" in result.stderr
+
+
+def test_a_closed_folder_of_manifests_is_invalid_input(experiment):
+    result = run_with_closed(experiment.folder / "manifests", "plan", "--versions", "v1.37.1")
+
+    assert result.returncode == 2
+    assert "manifests: cannot be read: Permission denied" in " ".join(result.stderr.split())
