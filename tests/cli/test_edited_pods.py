@@ -22,8 +22,6 @@ from tests.cli.replayed_clone import VERSIONS, Clone
 from tests.cli.test_reference import measure
 from tests.helpers.captures import CAPTURES
 
-pytestmark = pytest.mark.slow
-
 CASES = "manifests/cases.toml"
 EFFECTS = {
     "class": "QoS class (should be Guaranteed)",

@@ -34,8 +34,6 @@ from lab.stages.common.values.declarations import Rule, Value
 from tests.cli.conftest import CLAIM, POD, TEXTS, UNFIXED_TEXTS
 from tests.helpers.bundled_results import ship
 
-pytestmark = pytest.mark.slow
-
 OLD = "v1.37.1"
 NEW = "v1.37.2"
 SWAP = "pod memory.swap.max: max → 0 MiB"

@@ -34,8 +34,6 @@ from tests.conftest import ROOT
 from tests.helpers.bundled_results import ship
 from tests.helpers.selection import scale_examples
 
-pytestmark = pytest.mark.slow
-
 VERSIONS = ("v1.37.1", "v1.37.2")
 SHIPPED_RUN = "20261226T085727Z-3cb5"
 """A run that release 0.7.1 shipped beside the user's attempts."""

@@ -24,8 +24,6 @@ from tests.helpers.git import Repository
 from tests.helpers.platforms import simulate
 from tests.nodes.cloud import TOKEN, Cloud, serving
 
-pytestmark = pytest.mark.slow
-
 VERSIONS = ("v1.34.12", "v1.37.1")
 LABELS = [f"{version}+k3s1" for version in VERSIONS]
 CELLS = [f"k3s-{label}" for label in LABELS]

@@ -30,8 +30,6 @@ from lab.results.standing import State
 from lab.stages import by_name
 from lab.stages.common.contract import Options
 
-pytestmark = pytest.mark.slow
-
 VERSIONS = ("v1.34.12", "v1.36.5", "v1.37.1")
 STAGES = ("class", "quota", "eviction")
 KINDS = {"local": ("2", "4096 MiB"), "digitalocean": ("4", "8192 MiB")}

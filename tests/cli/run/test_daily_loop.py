@@ -18,8 +18,6 @@ import pytest
 
 from tests.cli.replayed_clone import STAGES, VERSIONS, Clone, Fault
 
-pytestmark = pytest.mark.slow
-
 OLD, NEW = VERSIONS
 POD = "manifests/pod.yaml.j2"
 QUOTA = "manifests/quota.yaml.j2"

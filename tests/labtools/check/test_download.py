@@ -18,10 +18,7 @@ from tests.labtools.check.remotes import PASSWORD, USER, add_password, run_helm
 from tests.labtools.check.samples import SETTINGS, write_chart, write_files, write_object
 
 MISSING = [name for name in ("helm", "kubectl", "git") if not shutil.which(name)]
-pytestmark = [
-    pytest.mark.slow,
-    pytest.mark.skipif(bool(MISSING), reason=f"--download is not tested without {' and '.join(MISSING)}"),
-]
+pytestmark = pytest.mark.skipif(bool(MISSING), reason=f"--download is not tested without {' and '.join(MISSING)}")
 
 
 @dataclass(frozen=True)

@@ -15,8 +15,6 @@ from lab.nodes.digitalocean.provider import make_rental
 from tests.conftest import ROOT
 from tests.nodes.cloud import TOKEN, Cloud, serving
 
-pytestmark = pytest.mark.slow
-
 ONE_DELETED = "Deleted 1 droplet and its firewall. Cost: about $0.01."
 UNCONFIRMED = "The cleanup of 1 droplet is not confirmed. Billing may continue: run `lab gc`."
 

@@ -25,8 +25,6 @@ from tests.nodes import cloud as mock
 from tests.nodes.digitalocean.clock import Clock
 from tests.nodes.digitalocean.machine import Machine
 
-pytestmark = pytest.mark.slow
-
 DAMAGED_RECORD = bytes([23, 3, 3, 0, 40]) + b"x" * 40
 """TLS application data that cannot be decrypted."""
 MOMENTS = ("before", "after")

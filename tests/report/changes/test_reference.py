@@ -20,8 +20,6 @@ from lab.terminal import console
 from tests.conftest import ROOT
 from tests.report.changes.accounting import check_brief_list, check_full_list
 
-pytestmark = pytest.mark.slow
-
 SURVEY = ROOT / "experiments/survey"
 FOLDERS = [SURVEY, ROOT, *(path for path in sorted(ROOT.glob("experiments/*/")) if path != SURVEY)]
 
