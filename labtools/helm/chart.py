@@ -24,6 +24,8 @@ MAX_UNPACKED_MIB = 100
 """Helm's own limit for an archive."""
 _MAX_DEPTH = 10
 _IGNORE_FILE = ".helmignore"
+_UNLIKE_FNMATCH = re.compile(r"\[[!^]|\\")
+"""The syntax that helm reads differently from ``fnmatch``. Only helm applies a pattern that has it."""
 _STRING = re.compile(r'"([^"]+)"')
 _VERB = re.compile(r"%\w")
 
@@ -251,7 +253,7 @@ class Chart:
         lines = [line.strip() for line in text.splitlines()]
         if any(line.startswith("!") for line in lines):
             return []
-        return [line for line in lines if line and not line.startswith("#")]
+        return [line for line in lines if line and not line.startswith("#") and not _UNLIKE_FNMATCH.search(line)]
 
     @cached_property
     def _file_patterns(self) -> set[str]:
