@@ -5,7 +5,7 @@ jobs:
     runs-on: ubuntu-latest  # has pipx and helm
     steps:
     - uses: actions/checkout@v7
-    - uses: actions/cache@v5
+    - uses: actions/cache@v6
       with:
         key: node-lab-1.36-1.37
         path: ~/.cache/node-lab

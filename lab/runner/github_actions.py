@@ -89,7 +89,7 @@ def _build_prepare_job(plan: Plan) -> dict[str, Any]:
         "steps": [
             *_build_setup_steps(),
             {"id": "key", "run": f'{compute_hash} && echo "key=node-lab-$hash" >>"$GITHUB_OUTPUT"'},
-            {"id": "cache", "uses": "actions/cache@v5", "with": {"path": ARTIFACTS, "key": key}},
+            {"id": "cache", "uses": "actions/cache@v6", "with": {"path": ARTIFACTS, "key": key}},
             {"if": "steps.cache.outputs.cache-hit != 'true'", "run": f"{APT_INSTALL} {packages} && {fetch}"},
         ],
     }
@@ -110,7 +110,7 @@ def _build_measure_job(plan: Plan, argument: str) -> dict[str, Any]:
         "steps": [
             *_build_setup_steps(),
             {
-                "uses": "actions/cache/restore@v5",
+                "uses": "actions/cache/restore@v6",
                 "with": {"path": ARTIFACTS, "key": "${{ needs.prepare.outputs.key }}", "fail-on-cache-miss": True},
             },
             {
