@@ -40,3 +40,10 @@ class PodState:
     """Whether it is stopping, and no step has waited until it was gone."""
     is_recreated: bool = False
     """Whether an earlier pod of this name has run, whose data a persistent volume would have kept."""
+    phase: str | None = None
+    """That of its last status; None before it was measured."""
+    restarts: int = 0
+    created_s: float = 0.0
+    """When it was created, on the node's clock."""
+    ended_s: float | None = None
+    """When its last container ended, if its phase is Succeeded or Failed."""

@@ -3,6 +3,7 @@
 import json
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
+from datetime import datetime
 from typing import Any
 
 from lab.core.model import JSON
@@ -29,6 +30,8 @@ class ClusterState:
     """Whether the node is short of memory, so that the usage of one pod can decide the fate of another."""
     is_refused: bool = False
     """Whether the API server has refused the request of this step."""
+    time_s: float = 0.0
+    """The node's clock, or 0 in a plan and in a stage that does not follow its pods over time."""
 
 
 States = Mapping[str, ClusterState]
@@ -69,7 +72,22 @@ def _read_pod(pod: ListedPod, node_labels: Mapping[str, str]) -> PodState:
         exited=frozenset(container.name for container in containers if _has_exited(container)),
         is_stopping=is_deleted,
         may_linger=is_deleted,
+        phase=status.phase,
+        restarts=status.restarts,
+        created_s=_read_time_s(pod.item["metadata"].get("creationTimestamp")),
+        ended_s=_find_end_s(pod) if status.is_finished else None,
     )
+
+
+def _read_time_s(text: str | None) -> float:
+    return datetime.fromisoformat(text).timestamp() if text else 0.0
+
+
+def _find_end_s(pod: ListedPod) -> float:
+    """The status of a rejected or evicted pod may lack the end of its containers, but has that of its readiness."""
+    times = [container.status.last_termination.finished_at for container in pod.containers]
+    times = [*filter(None, times)] or [pod.status.find("Ready").last_transition_time]
+    return max(map(_read_time_s, [*times, pod.item["metadata"].get("creationTimestamp")]))
 
 
 def _has_exited(container: Container) -> bool:

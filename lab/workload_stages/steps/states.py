@@ -40,7 +40,7 @@ def follow_pods(raw: Raw, tables: Sequence[JSON], results: StepResults) -> State
         pods = dict.fromkeys(snapshot.gone_pods, PodState(has_ended=True, is_stopping=True)) | pods
         previous = {pod_name: _add_step(pod, pod_name, step, has_pressure) for pod_name, pod in pods.items()}
         states[str(name)] = replace(
-            state, pods=previous, has_pressure=has_pressure, is_refused=step.answer == "refused"
+            state, pods=previous, has_pressure=has_pressure, is_refused=step.answer == "refused", time_s=snapshot.time_s
         )
     return states
 
