@@ -42,6 +42,35 @@ spec:
 ---
 apiVersion: v1
 kind: Pod
+metadata: {name: guaranteed-plain}
+spec:
+  restartPolicy: Never
+  containers:
+    - {name: build, resources: {requests: {cpu: 100m, memory: 128Mi}, limits: {cpu: 100m, memory: 128Mi}}}
+---
+apiVersion: v1
+kind: Pod
+metadata: {name: guaranteed-requests}
+spec:
+  restartPolicy: Never
+  resources:
+    requests: {cpu: 100m, memory: 128Mi}
+  containers:
+    - {name: build, resources: {requests: {cpu: 100m, memory: 128Mi}, limits: {cpu: 100m, memory: 128Mi}}}
+---
+apiVersion: v1
+kind: Pod
+metadata: {name: guaranteed-limits}
+spec:
+  restartPolicy: Never
+  resources:
+    requests: {cpu: 100m, memory: 128Mi}
+    limits: {cpu: 100m, memory: 128Mi}
+  containers:
+    - {name: build, resources: {requests: {cpu: 100m, memory: 128Mi}, limits: {cpu: 100m, memory: 128Mi}}}
+---
+apiVersion: v1
+kind: Pod
 metadata: {name: full-plain}
 spec:
   restartPolicy: Never
