@@ -29,7 +29,7 @@ AREAS = {
     "stamps": (
         {
             **{f"lab.results.identity.{name}": ["*"] for name in ("compare", "stored")},
-            "lab.results.earlier.stamps": ["*"],
+            "lab.results.earlier.revisions": ["*"],
             "lab.results.reading": ["*"],
             "lab.core.model": ["Stampǁ*", "Environmentǁ*", "_is_same_input", "canonical_json", "sha256_*"],
             "lab.stages.common.contract": ["Stageǁ*"],
@@ -118,7 +118,6 @@ AREAS = {
         {f"labtools.tryout.limits.{name}": ["*"] for name in ("bounds", "choice", "search", "sharing", "trials")},
         ["tests/labtools/tryout/limits"],
     ),
-    "revisions": ({"lab.results.earlier.revisions": ["*"]}, ["tests/results"]),
     "masking": (
         {
             "lab.core.masks": ["*"],

@@ -1,12 +1,11 @@
-"""What the stages share that run pods with their own images: validation, and keeping Secrets out of results."""
+"""What the stages share that run pods with their own images."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 
 from lab.core.model import UsageError
 from lab.experiment.model import Experiment
-from lab.experiment.render import render_objects
 from lab.preparation.masks.masked_output import list_objects
-from lab.preparation.masks.secrets import strip_values, validate_values
+from lab.preparation.masks.secrets import validate_values
 
 UNREPRESENTATIVE = (
     "Without KVM, timings and throttling are unrepresentative, and probes may time out: system calls and clock "
@@ -20,13 +19,3 @@ def validate_pods(experiment: Experiment, names: Sequence[str]) -> None:
         if experiment.cases[name].has_load:
             raise UsageError(f"cases.{name}: a load would replace the pod's own command: remove it, or real_images")
     validate_values(list_objects(experiment))
-
-
-def strip_secrets(experiment: Experiment, manifests: Mapping[str, str]) -> dict[str, str]:
-    """Return rendered cases without the values of Secrets, for a stamp."""
-    stripped = dict(manifests)
-    for name in manifests:
-        case = experiment.cases[name]
-        if case.objects:
-            stripped[name] = render_objects(map(strip_values, case.objects), case.namespace)
-    return stripped

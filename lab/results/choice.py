@@ -67,7 +67,13 @@ class Candidate[Stored: Attempt]:
 
     def compare(self, other: Candidate[Stored]) -> tuple[str, ...]:
         """Return the names of the user's inputs, such as ``manifest/web``, in which the two measurements differ."""
-        return compare(self.identity, other.identity).inputs
+        names = compare(self.identity, other.identity).inputs
+        if not names or self.identity.experiment_error:
+            return names
+        # The hashes of manifests/ can differ by a mere comment, so a key that fits today's files in both is no edit.
+        rendered = self.identity.rendered_keys | other.identity.rendered_keys
+        unedited = rendered.difference(self.changes, other.changes)
+        return tuple(name for name in names if name not in unedited)
 
 
 def choose[Stored: Attempt](cells: Sequence[Sequence[Candidate[Stored]]]) -> tuple[list[Candidate[Stored]], bool]:

@@ -97,7 +97,8 @@ class Lab:
         The caller compares these with the conditions of a stored measurement, to see if that measurement is up to date.
         """
         stamp = self.compute_stamp(stage, cell, options)
-        identity = identify_plan(stamp, self.provider.describe_node(), self.experiment.edited_scripts)
+        node = self.provider.describe_node()
+        identity = identify_plan(stamp, node, self.experiment.edited_scripts, self.experiment.source_digest)
         return replace(identity, setup=self._describe_setup())
 
     def _describe_setup(self) -> dict[str, str]:

@@ -17,15 +17,6 @@ _Convert = Callable[[str, str, Any], Any]
 """Returns what replaces a value, given its field and key."""
 
 
-def strip_values(obj: JSON) -> JSON:
-    """Reduce a Secret to its name and keys: a weak password could be guessed from a hash in the stamp."""
-    if obj.get("kind") != "Secret":
-        return obj
-    keys = {*get_mapping(obj, "data"), *get_mapping(obj, "stringData")}
-    names = sorted(str(key) for key in keys)
-    return {"kind": "Secret", "metadata": {"name": obj["metadata"]["name"]}, "keys": names}
-
-
 def validate_values(objects: Iterable[JSON]) -> None:
     """Raise UsageError, without quoting it, for a value that the API server would reject."""
     for name, field, key, value in _list_entries(objects):

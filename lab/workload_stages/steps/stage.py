@@ -17,7 +17,6 @@ from lab.experiment.schema import Step
 from lab.kubernetes.client.kubectl import EXEMPT
 from lab.preparation.masks.masked_output import build_masker, mask_output
 from lab.preparation.masks.secrets import strip_step
-from lab.preparation.real_images import strip_secrets
 from lab.stages.common.collecting import inside
 from lab.stages.common.collecting.context import StageContext
 from lab.stages.common.contract import Options, Stage
@@ -145,8 +144,6 @@ def manifests(experiment: Experiment) -> dict[str, str]:
     """Render the pods, the objects that steps apply, and the steps themselves."""
     objects = [name for name in pod_use.list_applied(experiment.step_tables) if experiment.cases[name].objects]
     texts = experiment.render_stage("steps", *_list_stamped_pods(experiment), *objects, "namespace")
-    if experiment.node.real_images:
-        texts = strip_secrets(experiment, texts)
     steps = json.dumps(experiment.step_tables)
     return {**texts, "steps": steps, **list_extra_files(experiment, "steps")}
 

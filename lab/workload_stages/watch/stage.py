@@ -11,7 +11,7 @@ from lab.kubernetes.node_facts import parse_node_facts
 from lab.kubernetes.upstream.pod_network import API_ADDRESS
 from lab.parsers.events import Probe
 from lab.parsers.starvation import Starvation
-from lab.preparation.real_images import UNREPRESENTATIVE, strip_secrets
+from lab.preparation.real_images import UNREPRESENTATIVE
 from lab.rules.statuses import OOM_KILLED
 from lab.stages.common.cluster_state import States, read_state
 from lab.stages.common.contract import Options, Stage
@@ -37,10 +37,10 @@ _API_SERVER = re.compile(rf"\b{re.escape(API_ADDRESS)}\b|\bkubernetes\.default\.
 
 
 def manifests(experiment: Experiment) -> dict[str, str]:
-    """Render the inputs for the stamp, without the values of Secrets."""
+    """Render the inputs for the stamp."""
     settings = experiment.get_settings("watch")
     pods = select_pods(experiment)
-    texts = strip_secrets(experiment, experiment.render_stage("watch", *pods))
+    texts = experiment.render_stage("watch", *pods)
     inputs = [pods, settings.neighbour, float(settings.duration_s), settings.sequential]
     return texts | {"[stages.watch]": canonical_json(inputs)}
 

@@ -11,35 +11,24 @@ UPDATE = "python -m tests.stages.requests.update"
 HEADER = f"# Written by `{UPDATE}`; see test_requests.py. The newest entry of a scenario is last.\n"
 CHOICES = f"""\
 Stored attempts would share a table with new ones that were measured differently. Do one of these:
-  * If every attempt of a stage can differ, increment the stage's `version`.
-  * If only some can, or the installation changed, add a `RevisionChange` with a new revision \
-to lab/results/earlier/revisions.py.
-    Its `affects` must be true for these scenarios.
-  * If no result can differ, say why: {UPDATE} --same-results "REASON" [SCENARIO ...]
-After either of the first two, run: {UPDATE}"""
+  * If a result can differ, increment the stage's `version`: that of every stage, if the installation changed.
+    Then run: {UPDATE}
+  * If no result can differ, say why: {UPDATE} --same-results "REASON" [SCENARIO ...]"""
 
 
 @dataclass(frozen=True, kw_only=True)
 class Entry:
-    """The digests of a transcript and a stamp, and the revisions of the changes that affect the scenario, by name.
-
-    ``revision`` is the lab's at the time of recording. ``same_results`` says why the previous entry's are the same.
-    """
+    """The digests of a transcript and a stamp. ``same_results`` says why the previous entry's results are the same."""
 
     transcript: str
     stamp: str
-    changes: Mapping[str, int]
-    revision: int
     same_results: str = ""
 
     def matches(self, other: Entry) -> bool:
-        return (self.transcript, self.stamp, self.changes) == (other.transcript, other.stamp, other.changes)
+        return (self.transcript, self.stamp) == (other.transcript, other.stamp)
 
     def may_follow(self, previous: Entry) -> bool:
-        if self.transcript == previous.transcript or self.stamp != previous.stamp or self.same_results.strip():
-            return True
-        # A change sets apart only the attempts of earlier revisions.
-        return any(revision > previous.revision for revision in self.changes.values())
+        return self.transcript == previous.transcript or self.stamp != previous.stamp or bool(self.same_results.strip())
 
 
 class Refusal(Exception):
@@ -98,13 +87,7 @@ def write(history: Mapping[str, Sequence[Entry]], folder: Path = FOLDER) -> None
 
 
 def _format_entry(entry: Entry) -> str:
-    changes = ", ".join(f"{json.dumps(name)} = {revision}" for name, revision in entry.changes.items())
-    fields = [
-        f'transcript = "{entry.transcript}"',
-        f'stamp = "{entry.stamp}"',
-        f"changes = {{{changes}}}",
-        f"revision = {entry.revision}",
-    ]
+    fields = [f'transcript = "{entry.transcript}"', f'stamp = "{entry.stamp}"']
     if entry.same_results:
         fields.append(f"same_results = {json.dumps(entry.same_results, ensure_ascii=False)}")
     return f"{{ {', '.join(fields)} }}"

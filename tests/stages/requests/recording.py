@@ -1,17 +1,14 @@
 """Run a scenario, and return its transcript and the identity that its attempts have."""
 
 import sys
-from collections.abc import Callable
 from functools import partial
 from pathlib import Path
 
 import pytest
 
-from lab.core.model import Environment, LabError, Stamp
+from lab.core.model import LabError, Stamp
 from lab.experiment.model import Experiment
 from lab.kubernetes.contract import Cluster
-from lab.results.earlier import revisions
-from lab.results.store import Store
 from lab.stages import by_name
 from lab.stages.common.contract import Options, Setup, Stage
 from tests.conftest import ROOT
@@ -32,42 +29,22 @@ def record(scenario: Scenario, folder: Path) -> tuple[str, Entry]:
     experiment = scenario.load(folder)
     stamp = _compute_stamp(scenario, experiment)
     host = RecordingHost(FakeCluster())
-    writer = Store(folder / "results").begin(
-        cell=scenario.cell,
-        stage=scenario.stage or by_name["class"].name,
-        stamp=stamp,
-        environment=Environment(),
-        run_id="run",
-        quick=False,
-        # The attempt precedes every change, so it misses exactly those that affect it.
-        extra={revisions.REVISION: 0},
-    )
     with redirect_to(host):
         cluster = install(host, scenario.cell, experiment, folder, user_access=scenario.user_access)
         if scenario.stage:
             host.lines.clear()
-            _collect(scenario, experiment, cluster, host, writer.save)
+            _collect(scenario, experiment, cluster, host)
     text = "".join(f"{line}\n" for line in collapse_polls(host.lines))
     for path, name in ((folder, "FOLDER"), (sys.executable, "PYTHON")):
         text = text.replace(str(path), name)
     text = text.replace(f"PYTHONPATH={ROOT} ", "PYTHONPATH=LAB ")
-    changes = revisions.list_missed_changes(writer.seal(), experiment)
-    entry = Entry(
-        transcript=compute_digest(text),
-        stamp=stamp.digest[:12],
-        changes={change.name: change.revision for change in changes},
-        revision=revisions.CURRENT,
-    )
-    return text, entry
+    return text, Entry(transcript=compute_digest(text), stamp=stamp.digest[:12])
 
 
-def _collect(
-    scenario: Scenario, experiment: Experiment, cluster: Cluster, host: RecordingHost, store: Callable
-) -> None:
+def _collect(scenario: Scenario, experiment: Experiment, cluster: Cluster, host: RecordingHost) -> None:
     def save(name: str, text: str) -> None:
         coverage = describe_coverage(text)
         host.lines.append(f"save {name}: {coverage}" if coverage else f"save {name}")
-        store(name, text)
 
     stage = by_name[scenario.stage]
     stage.validate(Setup(experiment=experiment, cells=[scenario.cell]))

@@ -7,35 +7,24 @@ import pytest
 from tests.stages.requests import history
 from tests.stages.requests.update import update
 
-RECORDED = history.Entry(transcript="old", stamp="old", changes={"delete": 2}, revision=2)
+RECORDED = history.Entry(transcript="old", stamp="old")
 CHANGED = replace(RECORDED, transcript="new")
 SCENARIO = "wait-seconds"
 
 
-@pytest.mark.parametrize(
-    "current",
-    [
-        CHANGED,
-        replace(CHANGED, changes={}),
-        replace(CHANGED, changes={"delete": 2, "resize": 2}),
-        replace(CHANGED, revision=3),
-    ],
-    ids=["same identity", "removed change", "change of the recorded revision", "change of other scenarios"],
-)
-def test_changed_requests_are_refused_unless_earlier_attempts_are_set_apart(current):
-    assert "The requests changed" in history.find_problem([RECORDED], current)
+def test_changed_requests_are_refused_if_the_stamp_is_the_same():
+    assert "The requests changed" in history.find_problem([RECORDED], CHANGED)
     with pytest.raises(history.Refusal):
-        history.advance([RECORDED], current, " ")
+        history.advance([RECORDED], CHANGED, " ")
 
 
 @pytest.mark.parametrize(
     ("current", "reason"),
     [
         (replace(CHANGED, stamp="new"), ""),
-        (replace(CHANGED, changes={"delete": 2, "resize": 3}, revision=3), ""),
         (CHANGED, "It only reads."),
     ],
-    ids=["stamp", "change", "reason"],
+    ids=["stamp", "reason"],
 )
 def test_a_new_identity_or_a_reason_excuses_one_change(current, reason):
     assert history.UPDATE in history.find_problem([RECORDED], current)

@@ -5,9 +5,7 @@ sleeps and saved files, and ``ledger.toml`` ties each transcript to the identity
 
 If a test fails, read the diff and decide whether a result can differ:
 
-* In every attempt of a stage: increment the stage's ``version``.
-* In some attempts, or because of the installation: add a ``RevisionChange`` with a new revision to
-  lab/results/earlier/revisions.py.
+* In any attempt: increment the stage's ``version``, or that of every stage if the installation changed.
 * In none, for example because only the fake changed: add ``--same-results "REASON"`` to the command below.
 
 Then run ``python -m tests.stages.requests.update [SCENARIO ...]`` and commit what it writes. To revise an update that
