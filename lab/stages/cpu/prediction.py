@@ -40,11 +40,13 @@ class Prediction:
 
 
 def predict(shares: Shares, pod: str) -> Prediction | None:
-    """Return the prediction for a pod, or None if it has no valid measurement or a weight is unknown.
+    """Return the prediction for a pod, or None without a valid measurement or weight, or beside a limited neighbour.
 
     For example, weights of 20 and 60 on a node with two CPUs give the pod 0.5 cores. If the neighbour has only one busy
     process, the pod gets 1 core.
     """
+    if has_limited_neighbour(shares):
+        return None
     window = next(iter(list_valid(shares, pod)), None)
     if window is None or None in (window.usage.target_class, window.usage.neighbour_class):
         return None
@@ -52,13 +54,21 @@ def predict(shares: Shares, pod: str) -> Prediction | None:
     if weight is None or rival_weight is None:
         return None
     demand = window.usage.demand
-    most_of_neighbour = min(demand.neighbour, _read_limit(shares, shares.neighbour))
     return Prediction(
         by_weight=shares.cpus * float(weight) / (float(weight) + float(rival_weight)),
-        left_by_neighbour=shares.cpus - most_of_neighbour,
+        left_by_neighbour=shares.cpus - demand.neighbour,
         processes=demand.target,
         limit=_read_limit(shares, pod),
     )
+
+
+def has_limited_neighbour(shares: Shares) -> bool:
+    """Return whether the neighbour has a CPU limit, so that weights do not tell what the measured pod gets.
+
+    A limit is a budget for each 100 ms. Two processes use up 1400m after 70 ms, and then both stop. A pod with one
+    process gets one CPU for the remaining 30 ms, while the other CPU idles: 0.3 cores, and not the 0.6 that are left.
+    """
+    return math.isfinite(_read_limit(shares, shares.neighbour))
 
 
 def list_rival_weights(usage: WindowUsage) -> list[tuple[str, str | None]]:

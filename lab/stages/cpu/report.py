@@ -27,7 +27,7 @@ from lab.stages.cpu.observation import (
     read_request,
     select_valid,
 )
-from lab.stages.cpu.prediction import LEAST_NOISE, RELATIVE_NOISE, predict
+from lab.stages.cpu.prediction import LEAST_NOISE, RELATIVE_NOISE, has_limited_neighbour, predict
 from lab.stages.cpu.window import MIN_BUSY, WindowUsage
 from lab.stages.qos_class import choose_tone
 
@@ -38,7 +38,7 @@ WEIGHTS_CAPTION = (
 RECEIVED_CAPTION = "The received CPU is the median of a version's repetitions"
 PREDICTED_CAPTION = (
     "The prediction is the pod's share by cpu.weight or, if that is more, all that the neighbour cannot use, "
-    "but at most its limit and one core for each busy process"
+    "but at most its limit and one core for each busy process. There is none beside a neighbour with a CPU limit"
 )
 
 
@@ -94,6 +94,8 @@ def _compare_with_requests(shares: Shares, labels: Labels) -> Table:
 
 
 def _format_prediction(shares: Shares, pod: str, unit: str = "") -> str:
+    if has_limited_neighbour(shares):
+        return "none"
     prediction = predict(shares, pod)
     return f"{prediction.cores:.3f}{unit}" if prediction else UNKNOWN
 
@@ -210,7 +212,9 @@ def _describe_misses(shares: Shares, labels: Labels) -> Iterator[str]:
 
 
 def _describe_idle(shares: Shares) -> str:
-    """A neighbour without a busy process is meant to leave the CPUs idle."""
+    """A neighbour with a CPU limit, or without a busy process, is expected to leave CPUs idle."""
+    if has_limited_neighbour(shares):
+        return ""
     busy = [window.usage.busy for window in select_valid(shares) if window and window.usage.demand.neighbour]
     if min(busy, default=1.0) >= MIN_BUSY:
         return ""
