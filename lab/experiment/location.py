@@ -17,7 +17,10 @@ def find_folder(path: Path | None, versions: Sequence[str] = ()) -> Path | None:
     if path and exists(path) and not is_dir(path):
         raise UsageError(f"{path} is a file, not the folder of an experiment. {_advise_on_file(path, versions)}")
     if path and not is_dir(path):
-        raise UsageError(f"folder {path} does not exist")
+        raise UsageError(
+            f"folder {path} does not exist. Name the folder of an experiment. Any other value follows its option, "
+            "and a list has commas and no spaces, as in --versions 1.36,1.37"
+        )
     candidates = [path] if path else [Path.cwd(), *Path.cwd().parents]
     for folder in candidates:
         if exists(folder / "CLAIM.md"):

@@ -13,7 +13,7 @@ from lab.core.texts import printable
 from lab.nodes import preflight
 from lab.terminal import console
 lazy from lab import stages
-lazy from lab.cli.mistakes.cells import check_gate_spelling, list_stored_versions
+lazy from lab.cli.run.cell_mistakes import check_gate_spelling, list_stored_versions
 lazy from lab.experiment.isolation import list_unchecked_settings
 lazy from lab.experiment.loading import find_experiment
 lazy from lab.experiment.model import Experiment

@@ -45,8 +45,3 @@ def test_without_versions_the_error_names_those_of_the_user(refuse, tmp_path, fl
         cell = replace(attempts[label].cell, distro=distro, version=label + suffix)
         Store(tmp_path).adopt(replace(attempts[label], cell=cell, is_reference=False), "mine")
     assert refuse(*arguments).endswith("add --versions v1.34.12,v1.37.1")
-
-
-@pytest.mark.parametrize("typed", ["-versions 1.37", "-versions=1.37", "-stage cpu"])
-def test_a_long_option_with_one_hyphen_gets_the_second(refuse, typed):
-    assert refuse("plan", *typed.split()).endswith(f"lab plan -{typed} --provider local")

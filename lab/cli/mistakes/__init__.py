@@ -1,1 +1,0 @@
-"""Recognize typing mistakes, and say what was meant."""
