@@ -1,5 +1,6 @@
 """Numbers as kubectl sends them. It reads a decimal number as a float, and writes a whole float as an integer."""
 
+import json
 import math
 import re
 from decimal import Decimal
@@ -64,6 +65,11 @@ def convert_numerals(value: Any) -> Any:
     if not math.isfinite(number):
         raise UsageError(f"kubectl cannot send the number {value}: put it in quotes if it is a string")
     return number
+
+
+def convert_to_json(value: Any) -> Any:
+    """Return a copy that has only the types of JSON: numerals become numbers, and dates become strings."""
+    return json.loads(json.dumps(convert_numerals(value), default=str))
 
 
 def _represent(dumper: yaml.SafeDumper, numeral: Numeral) -> yaml.Node:

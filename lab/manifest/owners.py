@@ -3,7 +3,7 @@
 import json
 
 from lab.core.model import JSON
-from lab.manifest.numbers import convert_numerals
+from lab.manifest.numbers import convert_to_json
 from lab.manifest.workloads import Object, Workload, drop_nulls, get_group, get_mapping, list_containers
 
 _GROUPS = ("", "apps", "batch", "extensions")
@@ -24,9 +24,7 @@ def select_owner(workload: Workload) -> JSON | None:
     is_stored = metadata.get("uid") or metadata.get("resourceVersion")
     if not is_known or is_stored or owner is not workload.item.value:
         return None
-    # The round trip turns dates back into strings.
-    plain = json.loads(json.dumps(convert_numerals(owner), default=str))
-    return dict(drop_nulls(plain))
+    return dict(drop_nulls(convert_to_json(owner)))
 
 
 def is_job(owner: Object | None) -> bool:

@@ -183,7 +183,7 @@ class Workload:
         return tuple(obj for obj in self.context if obj["kind"] in kinds)
 
 
-def get_mapping(value: Object, key: str) -> Object:
+def get_mapping(value: Object, key: str) -> dict[str, Any]:
     """Return ``value[key]`` if it is a mapping, otherwise an empty one."""
     child = value.get(key)
     return child if isinstance(child, dict) else {}

@@ -154,6 +154,4 @@ def _pack(folder: Path, *names: str) -> bytes:
 
 def _unpack(archive: bytes, folder: Path) -> None:
     with tarfile.open(fileobj=io.BytesIO(archive)) as tar:
-        # Debian 12's Python has no extraction filters. Dask's peers trust each other anyway: they exchange pickles.
-        tar.extraction_filter = getattr(tarfile, "data_filter", None)
         tar.extractall(folder)

@@ -4,7 +4,7 @@ This package defines dry-run, class, kernel, quota, cpu and the eviction stages.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
-from importlib import import_module
+from pkgutil import resolve_name
 
 from lab.core.model import UsageError
 from lab.experiment.model import Experiment
@@ -36,8 +36,7 @@ class _Registry(Mapping[str, Stage]):
 
     def __getitem__(self, name: str) -> Stage:
         if name not in self.loaded:
-            module, _, attribute = STAGES[name].partition(":")
-            self.loaded[name] = getattr(import_module(module), attribute)
+            self.loaded[name] = resolve_name(STAGES[name])
         return self.loaded[name]
 
     def __contains__(self, name: object) -> bool:

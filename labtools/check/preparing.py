@@ -1,12 +1,11 @@
 """What the lab sends for an object, and what it assumes that the cluster has."""
 
 import ipaddress
-import json
 from collections.abc import Iterator
 from typing import Any
 
 from lab.core.model import JSON
-from lab.manifest.numbers import convert_numerals
+from lab.manifest.numbers import convert_to_json
 from lab.manifest.workloads import Object, get_group, get_mapping, list_mappings
 
 LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
@@ -24,13 +23,13 @@ def build_request(written: Object) -> JSON:
     That is what its API server has added to an export, and the addresses of a Service, which must lie in the ranges of
     the cluster that judges it. An address that is malformed stays.
     """
-    obj: JSON = json.loads(json.dumps(convert_numerals(written), default=str))
-    metadata = _get_part(obj, "metadata")
-    _get_part(metadata, "annotations").pop(LAST_APPLIED, None)
+    obj: JSON = convert_to_json(written)
+    metadata = get_mapping(obj, "metadata")
+    get_mapping(metadata, "annotations").pop(LAST_APPLIED, None)
     if is_export(obj):
         _remove_stored_fields(obj)
     if _is_core(obj, "Service"):
-        _remove_addresses(_get_part(obj, "spec"))
+        _remove_addresses(get_mapping(obj, "spec"))
     return obj
 
 
@@ -40,19 +39,13 @@ def is_export(obj: Object) -> bool:
     return bool(metadata.get("uid") or metadata.get("resourceVersion"))
 
 
-def _get_part(obj: JSON, key: str) -> JSON:
-    """Return a mapping of an object for editing, or an empty one."""
-    part = obj.get(key)
-    return part if isinstance(part, dict) else {}
-
-
 def _is_core(obj: Object, kind: str) -> bool:
     return obj.get("kind") == kind and not get_group(obj)
 
 
 def _remove_stored_fields(obj: JSON) -> None:
     obj.pop("status", None)
-    spec = _get_part(obj, "spec")
+    spec = get_mapping(obj, "spec")
     for key in _STORED_METADATA:
         obj["metadata"].pop(key, None)
     if _is_core(obj, "Pod"):
@@ -65,19 +58,19 @@ def _remove_stored_fields(obj: JSON) -> None:
     elif obj["kind"] == "Job" and get_group(obj) == "batch" and not spec.get("manualSelector"):
         spec.pop("selector", None)
         for label in _JOB_UID_LABELS:
-            _get_part(_get_part(_get_part(spec, "template"), "metadata"), "labels").pop(label, None)
+            get_mapping(get_mapping(get_mapping(spec, "template"), "metadata"), "labels").pop(label, None)
 
 
 def _remove_label_keys(spec: JSON) -> None:
     """Remove the keys that the API server has merged into the selectors of a pod. It refuses to merge them again."""
     terms = list_mappings(spec, "topologySpreadConstraints")
     for name in ("podAffinity", "podAntiAffinity"):
-        affinity = _get_part(_get_part(spec, "affinity"), name)
+        affinity = get_mapping(get_mapping(spec, "affinity"), name)
         terms += list_mappings(affinity, "requiredDuringSchedulingIgnoredDuringExecution")
         for preference in list_mappings(affinity, "preferredDuringSchedulingIgnoredDuringExecution"):
-            terms.append(_get_part(preference, "podAffinityTerm"))
+            terms.append(get_mapping(preference, "podAffinityTerm"))
     for term in terms:
-        expressions = list_mappings(_get_part(term, "labelSelector"), "matchExpressions")
+        expressions = list_mappings(get_mapping(term, "labelSelector"), "matchExpressions")
         merged = [expression.get("key") for expression in expressions]
         for field in ("matchLabelKeys", "mismatchLabelKeys"):
             if isinstance(term.get(field), list):
@@ -106,7 +99,7 @@ def _is_address(text: Any) -> bool:
 def remove_assigned(stored: JSON) -> JSON:
     """Return a stored object without the address and the ports that the API server picks for a Service."""
     if _is_core(stored, "Service"):
-        spec = _get_part(stored, "spec")
+        spec = get_mapping(stored, "spec")
         for key in _ASSIGNED:
             spec.pop(key, None)
         for port in list_mappings(spec, "ports"):
@@ -116,7 +109,7 @@ def remove_assigned(stored: JSON) -> JSON:
 
 def remove_namespace(obj: JSON) -> None:
     """Remove the namespace of an object. The path of a request then decides it."""
-    metadata = _get_part(obj, "metadata")
+    metadata = get_mapping(obj, "metadata")
     if isinstance(metadata.get("namespace"), str):
         del metadata["namespace"]
 

@@ -22,7 +22,6 @@ class Throttling:
 
     periods: int
     throttled_periods: int
-    throttled_seconds: float | None
 
 
 @dataclass(frozen=True, slots=True)
@@ -118,5 +117,5 @@ def _build_cgroup(values: Mapping[str, float], weights: Mapping[int, int | None]
     throttled = counts.get("cpu_cfs_throttled_periods_total")
     throttling = None
     if periods and throttled is not None:
-        throttling = Throttling(periods, throttled, values.get("cpu_cfs_throttled_seconds_total"))
+        throttling = Throttling(periods, throttled)
     return CadvisorCgroup(files, throttling, counts.get("oom_events_total"))

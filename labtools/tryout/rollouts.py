@@ -1,10 +1,9 @@
 """What a manifest says about the number of its pods, and about their replacement in a rollout."""
 
-import json
 from collections.abc import Sequence
 
 from lab.core.model import JSON
-from lab.manifest.numbers import convert_numerals
+from lab.manifest.numbers import convert_to_json
 from lab.manifest.owners import is_job, select_owner
 from lab.manifest.workloads import Workload, drop_nulls, get_controller, get_mapping, is_built_in
 from lab.workload_stages.watch.helm_hooks import find_install_hook
@@ -16,9 +15,7 @@ def select_rollout(workload: Workload) -> JSON | None:
         return None
     spec = get_mapping(workload.owner, "spec")
     fields = {key: spec.get(key) for key in ("replicas", "strategy")}
-    # The round trip turns dates back into strings.
-    plain = json.loads(json.dumps(convert_numerals(fields), default=str))
-    return dict(drop_nulls(plain))
+    return dict(drop_nulls(convert_to_json(fields)))
 
 
 def _is_deployment(workload: Workload) -> bool:

@@ -41,7 +41,7 @@ def test_values_survive_any_labels(image, suffix, quota, memory, periods):
     )  # fmt: skip
     cgroup = parse_cgroups(text)["/a"]
     assert cgroup.files == {"cpu.weight": 59, "cpu.max": f"{quota} 100000", "memory.max": str(memory)}
-    assert cgroup.throttling == Throttling(periods, 1, None)
+    assert cgroup.throttling == Throttling(periods, 1)
 
 
 @pytest.mark.parametrize(("value", "expected"), [(0, "max"), (float("nan"), None), (float("inf"), None)])
