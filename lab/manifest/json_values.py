@@ -7,7 +7,7 @@ from collections.abc import Generator, Iterator
 from typing import Any
 
 from lab.manifest.numbers import parse_float
-from lab.manifest.yaml_values import Element, get_item_kind, is_object
+from lab.manifest.yaml_values import MAX_DEPTH, Element, get_item_kind, is_object
 
 
 def _parse_finite(text: str) -> float:
@@ -20,6 +20,7 @@ def _parse_finite(text: str) -> float:
 _STRICT = json.JSONDecoder(parse_float=_parse_finite, parse_constant=_parse_finite)
 _SPACE = re.compile(r"[ \t\n\r]*")
 _AS_KUBECTL = json.JSONDecoder(parse_float=parse_float)
+_TOO_DEEP = f"nested deeper than {MAX_DEPTH} levels"
 _SURROGATE = re.compile(r"(\\[^u]|\\u[dD][89abAB]..\\u[dD][c-fC-F]..)|\\u[dD][89a-fA-F]..")
 
 
@@ -32,10 +33,11 @@ def replace_lone_surrogates(text: str) -> str:
 
 def load_json(text: str) -> Any:
     """Return the only value of a text, in which ``1.0`` stays a float. Raise ValueError if it is invalid."""
-    try:
-        return _STRICT.decode(replace_lone_surrogates(text))
-    except RecursionError:
-        raise ValueError("nested too deeply") from None
+    text = replace_lone_surrogates(text)
+    value, stop = _decode(_STRICT, text, _skip(text, 0))
+    if _skip(text, stop) < len(text):
+        raise ValueError(f"expected the end at character {stop}")
+    return value
 
 
 def read_json(text: str, start: int, *, strict: bool = False) -> Iterator[Element | tuple[Any, int]]:
@@ -90,9 +92,23 @@ def _stream(
 
 def _decode(decoder: json.JSONDecoder, text: str, pos: int) -> tuple[Any, int]:
     try:
-        return decoder.raw_decode(text, pos)
+        value, stop = decoder.raw_decode(text, pos)
     except RecursionError:
-        raise ValueError("nested too deeply") from None
+        raise ValueError(_TOO_DEEP) from None
+    has_many_brackets = text.count("{", pos, stop) + text.count("[", pos, stop) > MAX_DEPTH
+    if has_many_brackets and _is_too_deep(value):
+        raise ValueError(_TOO_DEEP)
+    return value, stop
+
+
+def _is_too_deep(value: Any) -> bool:
+    level: list[Any] = [[value]]
+    for _ in range(MAX_DEPTH + 1):
+        children = [node.values() if isinstance(node, dict) else node for node in level]
+        level = [child for nodes in children for child in nodes if isinstance(child, dict | list)]
+        if not level:
+            return False
+    return True
 
 
 def _skip(text: str, pos: int) -> int:

@@ -15,7 +15,7 @@ import yaml
 from lab.core.texts import printable, read_if_possible
 from lab.manifest.descriptions import explain_description
 from lab.manifest.json_values import read_json, replace_lone_surrogates
-from lab.manifest.yaml_values import Element, Position, get_item_kind, read_positions, read_values
+from lab.manifest.yaml_values import Element, Position, end_last_line, get_item_kind, read_positions, read_values
 
 TERRAFORM = ".tf"
 PARTIAL_SUFFIXES = (".tpl", ".tftpl", ".gotmpl")
@@ -322,7 +322,7 @@ def _parse_yaml(document: SourceText, file: str, yielded: int) -> Iterator[Probl
         return
     number = 0
     try:
-        for entry in read_values(document.text, strict=document.strict):
+        for entry in read_values(end_last_line(document.text), strict=document.strict):
             if isinstance(entry, Element):
                 number += 1
                 if number > yielded:

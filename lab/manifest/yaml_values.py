@@ -85,6 +85,11 @@ class Position:
         return node
 
 
+def end_last_line(text: str) -> str:
+    """Add a missing final line break, as kubectl does to a file. It is part of the value of a last ``|`` block."""
+    return text if text.endswith("\n") else f"{text}\n"
+
+
 def read_values(text: str, *, strict: bool = False) -> Iterator[Element | Any]:
     """Yield each document's list items, then the document with None in their place. Raise YAMLError if invalid.
 

@@ -32,3 +32,19 @@ def test_an_unused_template_need_not_be_readable(tmp_path):
     (tmp_path / "manifests/draft.j2").write_bytes(b"\xff")
 
     assert read_experiment(tmp_path).pods
+
+
+def test_a_template_gets_a_final_line_break_only_if_that_changes_a_value(tmp_path):
+    header = "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: queues}"
+    files = {
+        "cases.toml": '[cases.web]\n[cases.block]\ntemplate = "block.j2"\n[cases.plain]\ntemplate = "plain.j2"\n',
+        "block.j2": f"{header}\ndata:\n  queues: |\n    orders",
+        "plain.j2": header.replace("queues", "other"),
+    }
+    (tmp_path / "manifests").mkdir()
+    for name, text in files.items():
+        (tmp_path / "manifests" / name).write_text(text)
+    experiment = read_experiment(tmp_path)
+
+    assert experiment.load_documents("block")[0]["data"] == {"queues": "orders\n"}
+    assert experiment.render("plain") == files["plain.j2"]

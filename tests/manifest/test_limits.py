@@ -5,6 +5,7 @@ import pytest
 from lab.core.model import UsageError
 from lab.experiment.loading import read_experiment
 from lab.experiment.schema import Patch
+from lab.manifest.read import Item, SourceText, read
 from lab.manifest.yaml_values import MAX_DEPTH
 
 
@@ -44,3 +45,16 @@ def test_a_template_beyond_the_limits_is_refused(tmp_path):
     (tmp_path / "manifests" / "deep.yaml.j2").write_text(nest(2 * MAX_DEPTH))
     with pytest.raises(UsageError, match="nested deeper than 200 levels"):
         read_experiment(tmp_path).render("deep")
+
+
+@pytest.mark.parametrize("strict", [False, True])
+@pytest.mark.parametrize("wrapper", ["%s", '{"kind": "List", "items": [%s]}'])
+def test_json_has_the_limit_of_yaml(wrapper, strict):
+    def read_nested(depth):
+        text = wrapper % ('{"apiVersion": "v1", "kind": "Pod", "a": ' + '{"a": ' * depth + "1" + "}" * (depth + 1))
+        return list(read(SourceText(text, strict=strict), "pod.json"))
+
+    assert [type(entry) for entry in read_nested(MAX_DEPTH - 1)] == [Item]
+    for depth in (MAX_DEPTH + 1, 5000):
+        [problem] = read_nested(depth)
+        assert "nested deeper than 200 levels" in problem.text

@@ -154,3 +154,10 @@ def test_helm_names_the_template():
 @pytest.mark.parametrize("text", ["", "---\n", "# nothing\n", "myhost\n", "- a\n", "[" * 5000, "\0"])
 def test_input_without_objects(text):
     assert items(text) == []
+
+
+@pytest.mark.parametrize("ending", ["", "\n"])
+@pytest.mark.parametrize(("style", "value"), [("|", "a\nb\n"), ("|+", "a\nb\n"), ("|-", "a\nb"), (">", "a b\n")])
+def test_the_last_line_ends_as_it_does_for_kubectl(style, value, ending):
+    [item] = read(f"kind: ConfigMap\ndata:\n  queues: {style}\n    a\n    b{ending}", "queues.yaml")
+    assert item.value["data"] == {"queues": value}
