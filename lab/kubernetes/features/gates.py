@@ -22,8 +22,8 @@ DEPENDENT_GATES = {
 }
 """Dependent feature gates, with the minor version that added them (pkg/features/kube_features.go)."""
 
-BETA_APIS = {"MutatingAdmissionPolicy": ("admissionregistration.k8s.io/v1beta1", 36)}
-"""Feature gates that also require a beta API, which is off by default, and the minor version with the stable API."""
+BETA_APIS = {"MutatingAdmissionPolicy": "admissionregistration.k8s.io/v1beta1"}
+"""Feature gates that also require a beta API, which is off by default."""
 
 RELEVANT_GATE = re.compile(r"PodLevel|InPlacePod|QoS|Quota|CPUManager|MemoryManager|Swap|Cgroup|Evict|Limit|DRANode")
 
@@ -93,16 +93,13 @@ def check_gates_exist(cell: Cell, list_known: ListKnown, find_earlier: Callable[
         raise UsageError(f"{cell.version} has no feature gate {gate.name}{advice}")
 
 
-def format_gate_flags(gates: Mapping[str, bool], component: str, minor: int = 0) -> list[str]:
-    """Return a component's ``--feature-gates`` and ``--runtime-config`` flags, where needed.
-
-    With ``minor``, a beta API stays off if that version has the stable one. Nodes keep it, as experiments rely on that.
-    """
+def format_gate_flags(gates: Mapping[str, bool], component: str) -> list[str]:
+    """Return a component's ``--feature-gates`` and ``--runtime-config`` flags, where needed."""
     if not gates:
         return []
     values = [f"{name}={str(enabled).lower()}" for name, enabled in gates.items()]
     flags = [f"--feature-gates={','.join(values)}"]
-    apis = [f"{api}=true" for gate, (api, stable) in BETA_APIS.items() if gates.get(gate) and minor < stable]
+    apis = [f"{api}=true" for gate, api in BETA_APIS.items() if gates.get(gate)]
     if apis and component == "apiserver":
         flags.append(f"--runtime-config={','.join(apis)}")
     return flags

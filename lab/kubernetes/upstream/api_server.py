@@ -34,9 +34,7 @@ class ApiServer(ControlPlane):
         gates = select_known_gates(cell, "apiserver", make_gate_lister(binaries, cell, GATE_PROGRAMS))
         flags = format_apiserver_flags(self._folder, self._port, user_access=False, isolated=False)
         self._start("etcd", releases.get(ETCD, KNOWN["etcd"])["etcd"], format_etcd_flags(self._folder))
-        self._start(
-            "apiserver", binaries["kube-apiserver"], [*flags, *format_gate_flags(gates, "apiserver", cell.minor)]
-        )
+        self._start("apiserver", binaries["kube-apiserver"], [*flags, *format_gate_flags(gates, "apiserver")])
         threading.Thread(target=self._stop_with_etcd, daemon=True).start()
         self.kubectl = self._build_kubectl(binaries)
 
