@@ -59,6 +59,8 @@ def _list_grounds(verdict: CheckVerdict) -> Iterator[str]:
     standing = [entry for pair in verdict.comparisons for entry in pair.standing if entry.effect is Effect.REJECTED]
     if rejected := {member for entry in standing for member in entry.members}:
         yield f"{len(rejected)} rejected by both versions"
+    if node_changes := {change for pair in verdict.comparisons for change in pair.node_changes}:
+        yield f"{count(len(node_changes), 'change')} on nodes can harm your pods"
     if coverage.one_sided:
         yield f"{coverage.one_sided} rendered for only some versions"
     gaps = list_distinct(part for part in verdict.unjudged if part.gap is not Gap.EMPTY)

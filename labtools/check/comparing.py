@@ -1,6 +1,6 @@
 """How the answers change from each version to the next, as entries of the list that every comparison prints."""
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import pairwise
 
@@ -22,8 +22,10 @@ from lab.responses.differences import (
 )
 from lab.responses.noise import remove_object_noise
 from lab.responses.paths import PathDifference, format_steps
-from labtools.check.results import PartResult, list_new_causes
-from labtools.check.server_answers import ServerAnswer
+from labtools.check.installed_releases import list_stranded
+from labtools.check.node_changes import AffectedWorkload, NodeChange, match_node_changes
+from labtools.check.results import Exchange, PartResult, list_new_causes
+from labtools.check.server_answers import NOT_SERVED, ServerAnswer
 from labtools.check.subjects import build_subject
 
 STAGE = "objects"
@@ -39,17 +41,20 @@ class Comparison:
     entries: Sequence[ChangeEntry]
     standing: Sequence[ChangeEntry] = ()
     """The rejections and warnings that are not new."""
+    node_changes: Mapping[NodeChange, Sequence[AffectedWorkload]] = frozendict()
 
 
-def compare_versions(results: Sequence[PartResult], cells: Sequence[Cell]) -> list[Comparison]:
+def compare_versions(results: Sequence[PartResult], exchanges: Mapping[Cell, Exchange]) -> list[Comparison]:
     """Return the comparison of each version with the next. A single one gets its rejections and warnings."""
     judged = [result for result in results if result.gap is None]
-    pairs: list[tuple[Cell | None, Cell]] = list(pairwise(cells)) or [(None, cells[0])]
-    return [_compare_pair(judged, before, now) for before, now in pairs]
+    pairs: list[tuple[Cell | None, Cell]] = list(pairwise(exchanges)) or [(None, next(iter(exchanges)))]
+    return [_compare_pair(judged, exchanges, before, now) for before, now in pairs]
 
 
-def _compare_pair(results: Sequence[PartResult], before: Cell | None, now: Cell) -> Comparison:
-    changes: list[Change] = []
+def _compare_pair(
+    results: Sequence[PartResult], exchanges: Mapping[Cell, Exchange], before: Cell | None, now: Cell
+) -> Comparison:
+    changes = list(_describe_stranded(exchanges[before], exchanges[now])) if before else []
     standing: list[Change] = []
     for result in results:
         new = result.answers.get(now)
@@ -58,7 +63,25 @@ def _compare_pair(results: Sequence[PartResult], before: Cell | None, now: Cell)
         if new is not None:
             changes += _list_changes(result, old, new)
             standing += _list_standing(result, old, new)
-    return Comparison(before=before, now=now, entries=group_changes(changes), standing=group_changes(standing))
+    return Comparison(
+        before=before,
+        now=now,
+        entries=group_changes(changes),
+        standing=group_changes(standing),
+        node_changes=match_node_changes(results, before, now) if before else {},
+    )
+
+
+def _describe_stranded(earlier: Exchange, later: Exchange) -> Iterator[Change]:
+    """Yield a rejection for each object of an installed Helm release that the later version cannot read."""
+    for part in list_stranded(earlier, later):
+        text = (
+            f'`helm upgrade` will fail, because the installed release has kind "{part.value["kind"]}" in version '
+            f'"{part.value["apiVersion"]}", which is no longer served; first deploy a release without that version'
+        )
+        causes = (RejectionCause(field="apiVersion", type=NOT_SERVED, text=text),)
+        new = ServerAnswer(causes=causes)
+        yield from _describe_causes(PartResult(part=part), _NOTHING, new, causes, Direction.WORSE)
 
 
 def _list_changes(result: PartResult, old: ServerAnswer, new: ServerAnswer) -> Iterator[Change]:

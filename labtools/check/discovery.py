@@ -60,6 +60,11 @@ class Discovery:
         paths = list(map(locate_version, ["v1", *versions]))
         return cls(documents | dict(zip(paths, map_in_threads(get, paths), strict=True)))
 
+    @property
+    def served(self) -> frozenset[tuple[str, str]]:
+        """Each API version with each of its kinds, such as ``("apps/v1", "Deployment")``."""
+        return frozenset(self._resources)
+
     def is_built_in(self, group: str) -> bool:
         """Return whether a group is one of Kubernetes. The group of a CustomResourceDefinition must have a dot."""
         return "." not in group or group in self._groups or group in _OPTIONAL_GROUPS

@@ -1,11 +1,14 @@
 """The JSON document of a verdict."""
 
+from collections.abc import Iterator
+
 from lab.core.model import JSON, Cell
 from lab.report.changes.effects import Change
 from lab.report.changes.entries import ChangeEntry
 from lab.report.changes.quantities import format_points
 from lab.report.changes.subjects import Subject
 from lab.report.changes.wording import choose_example, write_title
+from labtools.check.comparing import Comparison
 from labtools.check.results import PartResult
 from labtools.check.server_answers import ServerAnswer
 from labtools.check.verdict import CheckVerdict
@@ -29,6 +32,7 @@ def build_document(verdict: CheckVerdict) -> JSON:
         "unanswered": [cell.label for cell in verdict.unanswered],
         "coverage": {"objects": coverage.total, "compared": coverage.compared},
         "entries": entries,
+        "node_changes": [entry for comparison in verdict.comparisons for entry in _describe_node_changes(comparison)],
         "not_judged": [_describe_gap(part, verdict) for part in verdict.unjudged],
         "not_compared": [_describe_one_sided(obj) for obj in objects if len(obj.answers) < len(verdict.versions)],
         "objects": list(map(_describe_answers, objects)),
@@ -64,6 +68,18 @@ def _describe_change(change: Change, *, has_before: bool) -> JSON:
         "b": new,
         "message": change.words or None,
     }
+
+
+def _describe_node_changes(comparison: Comparison) -> Iterator[JSON]:
+    for change, workloads in comparison.node_changes.items():
+        yield {
+            "from": comparison.before.label if comparison.before else None,
+            "to": comparison.now.label,
+            "title": change.text,
+            "experiment": change.experiment,
+            "pull_request": change.url,
+            "workloads": [_describe_part(workload.part) for workload in workloads],
+        }
 
 
 def _describe_part(part: ObjectPart) -> JSON:

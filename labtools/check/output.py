@@ -16,7 +16,8 @@ from lab.terminal.outline import measure_height, show_lines
 from labtools.check.closing import list_closing_lines, write_last_line
 from labtools.check.comparing import Comparison
 from labtools.check.definitions import list_definitions
-from labtools.check.gap_list import list_gaps
+from labtools.check.gap_list import MAX_LISTED, list_gaps
+from labtools.check.node_changes import MEASURED_MINORS
 from labtools.check.results import PartResult, list_new_causes
 from labtools.check.server_answers import NOT_SERVED
 from labtools.check.subjects import build_subject
@@ -32,6 +33,9 @@ ABOUT_REMOVALS = (
     "afterwards, even `helm upgrade` with a corrected chart fails."
 )
 ABOUT_TEMPLATES = "Templates that the charts' values turn off were not seen."
+ABOUT_UNMEASURED = (
+    f"The lab has measured no changes on nodes outside 1.{MEASURED_MINORS[0]} to 1.{MEASURED_MINORS[-1]}."
+)
 ABOUT_NODES = "`lab try` adds what the kubelet does with the pods."
 _RELEASE = re.compile(r"\bv?1\.\d\d\b")
 _ALONE = {Effect.REJECTED: "Rejected", Effect.WARNED: "Warnings"}
@@ -113,6 +117,7 @@ def lay_out_changes(comparison: Comparison, *, names_all: bool = False, is_terse
     if hidden := len(failing) - len(shown):
         lines.append(Line(f"These objects have {count(hidden, 'further reason')}; --verbose lists them.", 1))
     lines += lay_out(others, Layout(is_brief=is_brief, names_all=names_all, headings=headings))
+    lines += _list_node_changes(comparison)
     if not is_brief:
         return lines + lay_out(comparison.standing, Layout(is_brief=False, headings=_ON_BOTH))
     for effect, heading in _ON_BOTH.items():
@@ -120,6 +125,20 @@ def lay_out_changes(comparison: Comparison, *, names_all: bool = False, is_terse
             lines.append(Line(heading, is_heading=True, is_worse=entries[0].is_worse))
             lines += _list_standing(entries, 1 if is_terse else MAX_STANDING)
     return lines
+
+
+def _list_node_changes(comparison: Comparison) -> Iterator[Line]:
+    if comparison.node_changes:
+        yield Line("Changes on nodes, which the lab has measured with pods like yours", is_heading=True)
+    for change, workloads in comparison.node_changes.items():
+        yield Line(f"{change.text} See {change.url}", 1)
+        shown = workloads if console.is_verbose() else workloads[:MAX_LISTED]
+        for workload in shown:
+            further = workload.further_renderings
+            more = f", and in {count(further, 'further rendering')}" if further else ""
+            yield Line(printable(build_subject(workload.part).cite() + more), 2)
+        if hidden := len(workloads) - len(shown):
+            yield Line(f"and {hidden} more; --verbose lists them", 2)
 
 
 def _select_first_reasons(entries: Sequence[ChangeEntry]) -> list[ChangeEntry]:
@@ -176,6 +195,8 @@ def list_remarks(verdict: CheckVerdict, exclusions: Exclusions) -> Iterator[str]
         )
     if verdict.has_charts:
         yield ABOUT_TEMPLATES
+    if len(verdict.versions) > 1 and any(cell.minor not in MEASURED_MINORS for cell in verdict.versions):
+        yield ABOUT_UNMEASURED
     if exclusions.paths:
         yield f"Excluded: {count(len(exclusions.paths), 'path')}."
 

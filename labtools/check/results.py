@@ -25,6 +25,8 @@ class Exchange:
 
     questions: Questions
     answers: Mapping[str, ServerAnswer]
+    served: frozenset[tuple[str, str]] = frozenset()
+    """The API versions and kinds of the server. Only an input with charts needs them."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -110,7 +110,8 @@ def _discover(server: api_server.ApiServer) -> Discovery:
 
 def _submit(server: api_server.ApiServer, discovery: Discovery, questions: Questions) -> Exchange:
     try:
-        return Exchange(questions=questions, answers=submit(server.kubectl, discovery, questions.submissions))
+        answers = submit(server.kubectl, discovery, questions.submissions)
+        return Exchange(questions=questions, answers=answers, served=discovery.served)
     finally:
         # An exit is the cause of any other error.
         server.check_alive()

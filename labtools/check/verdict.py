@@ -72,7 +72,7 @@ class CheckVerdict:
             versions=versions,
             unanswered=[cell for cell in cells if cell not in exchanges],
             results=results,
-            comparisons=compare_versions(results, versions),
+            comparisons=compare_versions(results, ordered),
             unjudged=name_values_once([*list_unjudged(results, ordered), *failed_values]),
             outdated_archives=list_outdated_archives(asked),
             overlays_with_charts=list_overlays_with_charts(asked),

@@ -61,8 +61,8 @@ def read_exchanges(results: Sequence[Ran], source: InputParts) -> dict[Cell, Exc
         if dry_run.FILE not in raw:
             console.print_error(f"{reading.cell.label}: {reading.problem}")
             continue
-        renderings = render_charts(source, Discovery(json.loads(raw[DISCOVERY_FILE]))) if source.charts else []
-        questions = plan_questions(source, renderings)
+        discovery = Discovery(json.loads(raw[DISCOVERY_FILE])) if source.charts else None
+        questions = plan_questions(source, render_charts(source, discovery) if discovery else [])
         stored = parse_answers(raw[dry_run.FILE]).values()
         if len(stored) != len(questions.submissions):
             console.print_error(
@@ -71,5 +71,6 @@ def read_exchanges(results: Sequence[Ran], source: InputParts) -> dict[Cell, Exc
             continue
         # A generated name differs in each rendering, but the order does not.
         answers = {entry.key: answer for entry, answer in zip(questions.submissions, stored, strict=True)}
-        exchanges[reading.cell] = Exchange(questions=questions, answers=answers)
+        served = discovery.served if discovery else frozenset()
+        exchanges[reading.cell] = Exchange(questions=questions, answers=answers, served=served)
     return exchanges

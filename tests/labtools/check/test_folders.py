@@ -16,6 +16,7 @@ from hypothesis import strategies as st
 from lab.cli.main import main
 from lab.kubernetes.binaries.releases import Releases
 from lab.kubernetes.upstream import api_server
+from labtools.check.discovery import Discovery
 from labtools.check.servers import _discover
 from tests.conftest import NEWEST, require_version
 from tests.helpers.captures import ROOT
@@ -751,6 +752,90 @@ def test_the_document_has_the_causes_and_nothing_of_a_secret(check):
         {"field": "spec.ingress[0].from[0].ipBlock.cidr", "type": "Invalid value"}
     ]
     assert password not in output + errors
+
+
+PROBES = "startupProbe: {tcpSocket: {port: 80}}, livenessProbe: {tcpSocket: {port: 80}}"
+SIDECAR = "initContainers: [{name: logs, image: logs, restartPolicy: Always}]"
+STORAGE = LIMITS.replace("cpu: 200m, memory: 128Mi", "ephemeral-storage: 1Gi")
+
+
+@pytest.mark.matrix
+@pytest.mark.parametrize(
+    ("versions", "changes"),
+    [
+        (
+            f"v1.34.12,{OLD},{NEWEST}",
+            [(OLD, "startup-probe", "web"), (OLD, "kubelet-restart", "web"), (NEWEST, "ephemeral-storage", "db")],
+        ),
+        (
+            "v1.34.12,v1.38.0-rc.0",
+            [("v1.38.0-rc.0", "kubelet-restart", "web"), ("v1.38.0-rc.0", "ephemeral-storage", "db")],
+        ),
+        (f"{OLD},v1.36.5", []),
+        (NEWEST, []),
+    ],
+)
+def test_a_change_on_nodes_is_listed_where_it_is_new_for_the_stored_pod(check, versions, changes):
+    """Only the LimitRange gives the sidecar its limit. The base of the overlay is the same workload."""
+    files = {
+        "db.yaml": join(STORAGE, write_deployment("db, namespace: shop", SIDECAR), write_deployment("plain")),
+        "base/web.yaml": write_deployment(container=PROBES),
+        "base/kustomization.yaml": "resources: [web.yaml]",
+        "prod/kustomization.yaml": "resources: [../base]\nreplicas: [{name: web, count: 3}]",
+    }
+    code, output, errors = check(files, f". --versions={versions} --json")
+
+    listed = json.loads(output)["node_changes"]
+    found = [(entry["to"], entry["experiment"], pod["name"]) for entry in listed for pod in entry["workloads"]]
+    assert found == [(version, experiment, f"Deployment {name}") for version, experiment, name in changes]
+    assert all(entry["pull_request"] in errors for entry in listed)
+    assert ("on nodes can harm your pods" in errors.splitlines()[-1]) == bool(changes)
+    assert "has measured no changes" not in " ".join(errors.split())
+    assert code == 0
+
+
+def test_an_upgrade_beyond_the_measurements_says_so_once(check, monkeypatch):
+    monkeypatch.setattr("labtools.check.output.MEASURED_MINORS", range(37, 39))
+    _, output, _ = check({"a.yaml": VALID}, f". --versions=v1.34.12,{OLD},{NEWEST}")
+    assert " ".join(output.split()).count("has measured no changes on nodes") == 1
+
+
+SCALER = "spec: {maxReplicas: 2, scaleTargetRef: {apiVersion: apps/v1, kind: Deployment, name: web}}"
+IS_OLD = '(semverCompare "<1.37-0" .Capabilities.KubeVersion.Version)'
+OLD_SCALER = write_object("HorizontalPodAutoscaler", "web", "autoscaling/v1", SCALER)
+SWITCHED = OLD_SCALER.replace("autoscaling/v1", f'autoscaling/{{{{ ternary "v1" "v2" {IS_OLD} }}}}')
+OPTIONAL = write_chart(a=SETTINGS, b=f"{{{{ if .Values.scales }}}}\n{SWITCHED}{{{{ end }}}}")
+
+
+@pytest.mark.matrix
+@pytest.mark.parametrize(
+    ("files", "code", "is_stranded"),
+    [
+        (write_chart(a=SWITCHED), 1, True),
+        (write_chart(a=SETTINGS, b=f"{{{{ if {IS_OLD} }}}}\n{OLD_SCALER}{{{{ end }}}}"), 1, True),
+        (OPTIONAL | dict.fromkeys(["app/values-dev.yaml", "app/values-prod.yaml"], "scales: true"), 1, True),
+        (OPTIONAL | {"app/ci/a.yaml": "scales: true"}, 0, False),
+        (write_chart(a=SWITCHED.replace("web}", "web, annotations: {helm.sh/hook: test}}", 1)), 0, False),
+        (write_chart(a=SETTINGS, b=write_object("ServiceMonitor", "a", "monitoring.coreos.com/v1")), 0, False),
+        (write_chart(a=OLD_SCALER), 1, False),
+    ],
+    ids=["switched", "dropped", "deployed values", "test values", "hook", "never served", "rejected anyway"],
+)
+def test_a_chart_fails_if_its_installed_release_has_a_removed_api(check, monkeypatch, files, code, is_stranded):
+    """No API that is on by default has ended since 1.32, so the later server hides one."""
+
+    def discover(server):
+        documents = dict(_discover(server).documents)
+        if documents["/version"]["gitVersion"].startswith(NEWEST):
+            documents["/apis/autoscaling/v1"] = documents["/apis/autoscaling/v1"] | {"resources": []}
+        return Discovery(documents)
+
+    monkeypatch.setattr("labtools.check.servers._discover", discover)
+    actual, output, _ = check(files, f". {BOTH}")
+
+    assert (actual, "`helm upgrade` will fail" in output) == (code, is_stranded)
+    assert (NEWLY_REJECTED in output) == bool(code)
+    assert ("An API version that is gone" in output) == bool(code and not is_stranded)
 
 
 def test_a_definition_that_is_never_served_leaves_its_resources_unjudged(check):
