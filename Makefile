@@ -3,7 +3,13 @@
 .DEFAULT_GOAL := help
 .PHONY: help setup packages test-packages venv-package run article experiments summary test test-fast e2e lint mutate confirm-k3s constraints clean
 
-PYTHON ?= python3
+# Any Python can run this. Its version is `requires-python` in pyproject.toml.
+CHECK_PYTHON := import sys; sys.version_info >= (3, 15) or sys.exit("%s is Python %s, but the lab needs 3.15 or later: \
+	install python3.15 (see docs/how-to/install.md), or name another, as in make %s PYTHON=PATH" \
+	% (sys.argv[1], sys.version.split()[0], sys.argv[2]))
+check-python = $(1) -c '$(CHECK_PYTHON)' '$(1)' '$(MAKECMDGOALS)'
+PYTHON ?= $(shell ! $(call check-python,python3) 2>/dev/null && $(call check-python,python3.15) 2>/dev/null \
+	&& echo python3.15 || echo python3)
 VERSIONS ?= v1.37.1
 STAGES ?= class,kernel,quota,cpu,eviction
 GATE_LEG ?= v1.37.1:PodLevelResourcesFixKubeletQOSClass=false
@@ -25,9 +31,8 @@ unexport PYTHONDONTWRITEBYTECODE
 BIN := .venv/bin
 INSTALL := $(BIN)/pip install --quiet --disable-pip-version-check --constraint constraints.txt --editable
 INSTALL_PACKAGES := sh scripts/install-packages.sh
-# Any Python can run this. Its version is `requires-python` in pyproject.toml.
-CHECK_PYTHON := import sys; sys.version_info >= (3, 15) or sys.exit("%s is Python %s, but the lab needs 3.15 or later: \
-	install a newer one and name it, as in make %s PYTHON=python3.15" % (sys.argv[1], sys.version.split()[0], sys.argv[2]))
+IS_VENV_CURRENT := $(call check-python,$(BIN)/python) 2>/dev/null
+HAS_VENV := test -e .venv/.installed && $(IS_VENV_CURRENT)
 NAME_VENV_PACKAGE := import sys; print("python3.%d-venv" % sys.version_info[1])
 # A worker runs whole files, whose tests share their node. tests/conftest.py chooses their groups and the number of workers.
 PARALLEL := --numprocesses=auto --dist=loadgroup --no-loadscope-reorder
@@ -55,15 +60,15 @@ packages:
 test-packages: | packages
 	@$(INSTALL_PACKAGES) '$(TEST_PACKAGES)'
 
-# A complete .venv has its own Python, so PYTHON need not be given again.
+# A complete .venv with a current Python needs no other, so PYTHON need not be given again.
 venv-package:
-	@test -e .venv/.installed || $(PYTHON) -c '$(CHECK_PYTHON)' '$(PYTHON)' '$(MAKECMDGOALS)'
-	@test -e .venv/.installed || $(PYTHON) -c 'import ensurepip' 2>/dev/null || \
+	@$(HAS_VENV) || $(call check-python,$(PYTHON))
+	@$(HAS_VENV) || $(PYTHON) -c 'import ensurepip' 2>/dev/null || \
 		$(INSTALL_PACKAGES) "$$($(PYTHON) -c '$(NAME_VENV_PACKAGE)')"
 
 # Without --clear, a .venv would keep its links to a Python that is too old. Any other may have the user's packages.
 .venv/.installed: pyproject.toml constraints.txt | venv-package
-	@test ! -e .venv || $(BIN)/python -c '$(CHECK_PYTHON)' '' '' 2>/dev/null || $(PYTHON) -m venv --clear .venv
+	@test ! -e .venv || $(IS_VENV_CURRENT) || $(PYTHON) -m venv --clear .venv
 	test -e $(BIN)/pip || $(PYTHON) -m venv .venv
 	$(INSTALL) .
 	@touch $@

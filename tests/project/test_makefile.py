@@ -140,6 +140,35 @@ def test_an_old_python_is_named_with_a_remedy_that_replaces_its_environment(tmp_
     assert not (tmp_path / ".venv/bin/python3.10").exists()
 
 
+def test_an_environment_with_an_old_python_stays_until_there_is_a_newer_one(tmp_path, make_with_python):
+    python = tmp_path / ".venv/bin/python"
+    python.parent.mkdir(parents=True)
+    python.write_text(f'#!/bin/sh\nexec {sys.executable} fake.py 3.11.2 "$@"\n')
+    python.chmod(0o755)
+    (tmp_path / ".venv/.installed").touch()
+    os.utime(tmp_path / ".venv/.installed", (0, 0))
+
+    assert "is Python 3.11.2, but the lab needs" in make_with_python("3.11.2").stderr
+    assert not python.is_symlink()
+    assert make_with_python("3.15.0").returncode == 0
+    assert python.is_symlink()
+
+
+@pytest.mark.parametrize(
+    ("versions", "chosen"),
+    [
+        ({"python3": "3.11.2", "python3.15": "3.15.0"}, "python3.15"),
+        ({"python3": "3.16.0", "python3.15": "3.15.0"}, "python3"),
+        ({"python3": "3.11.2"}, "python3"),
+    ],
+)
+def test_python3_is_the_default_unless_only_the_other_is_new_enough(tmp_path, make_with_python, versions, chosen):
+    for name, version in versions.items():
+        (tmp_path / name).write_text(f'#!/bin/sh\nexec {sys.executable} {tmp_path}/fake.py {version} "$@"\n')
+        (tmp_path / name).chmod(0o755)
+    assert f"\n{chosen} -m venv build/uv" in run_make("--dry-run", "constraints", path=str(tmp_path))
+
+
 def test_a_complete_environment_is_updated_whatever_the_default_python(tmp_path, make_with_python):
     assert make_with_python("3.15.0").returncode == 0
     (tmp_path / ".venv/bin/other").touch()

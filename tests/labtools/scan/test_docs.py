@@ -6,6 +6,7 @@ import shutil
 import subprocess
 import sys
 import threading
+import tomllib
 from functools import partial
 from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
@@ -38,6 +39,8 @@ def test_the_hooks_that_are_shown_exist():
 
     assert [hook["id"] for hook in config["repos"][0]["hooks"]] == [hook["id"] for hook in hooks]
     assert all(re.compile(hook.get("files", "")) for hook in hooks)
+    oldest = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["requires-python"].removeprefix(">=")
+    assert {hook["language_version"] for hook in hooks} == {f"python{oldest}"}
 
 
 def read_job(system):
