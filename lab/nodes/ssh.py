@@ -33,6 +33,7 @@ from lab.nodes.host import (
     read_connected_s,
     wait_until,
 )
+lazy from lab.nodes.known_hosts import trust_known_hosts
 
 log = logging.getLogger(__name__)
 # paramiko logs a traceback for every refused connection to a booting node. It also raises these errors.
@@ -132,14 +133,8 @@ def _build_client(address: Address) -> paramiko.SSHClient:
     if not address.checks_host_key:
         client.set_missing_host_key_policy(paramiko.AutoAddPolicy())
         return client
-    if address.other_known_hosts:
-        for file in address.other_known_hosts:
-            client.load_system_host_keys(file)
-    elif address.known_hosts is not None:
-        client.load_system_host_keys(str(address.known_hosts))
-    else:
-        client.load_system_host_keys()
-    client.set_missing_host_key_policy(_build_host_key_policy())
+    files = address.other_known_hosts or [address.known_hosts or "~/.ssh/known_hosts"]
+    trust_known_hosts(client, files)
     return client
 
 
@@ -200,19 +195,6 @@ def limit_time(command: Command, spare_s: float = 0.0) -> list[str]:
     """Return a command line that makes the node end the command shortly after its time limit."""
     limit_s = math.ceil(command.timeout_s + spare_s) + 5
     return ["timeout", "-k", "5", str(limit_s), *command.argv]
-
-
-def _build_host_key_policy() -> paramiko.MissingHostKeyPolicy:
-    """Return a policy that rejects unknown hosts before login. paramiko itself rejects a changed key."""
-
-    class RejectUnknown(paramiko.MissingHostKeyPolicy):
-        def missing_host_key(self, client: paramiko.SSHClient, hostname: str, key: paramiko.PKey) -> None:
-            raise NodeError(
-                f"the host key of {hostname} is unknown; connect once with `ssh`, and compare the fingerprint that it "
-                f"shows ({key.fingerprint}) with the machine's own"
-            )
-
-    return RejectUnknown()
 
 
 class SshHost:

@@ -59,6 +59,39 @@ def test_an_unknown_host_key_is_rejected(address, host):
         host.connect()
 
 
+@pytest.mark.parametrize(
+    "line",
+    [
+        b"@cert-authority *.corp.example KEY",
+        b"@revoked * KEY",
+        b"other ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAI",
+        b"other ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIAAA",
+        b"other ssh-rsa AAAAB3NzaC1yc2EAAAADAQAB",
+        b"other ecdsa-sha2-nistp256 AAAA",
+        b"|1|cut|off KEY",
+        b"\xff\xfe is no text",
+    ],
+)
+def test_an_unrelated_line_of_known_hosts_is_skipped(sshd, address, host, line):
+    other = line.replace(b"KEY", KeyPair.make().public.encode())
+    address.known_hosts.write_bytes(other + b"\n" + address.known_hosts.read_bytes())
+    assert host.run(Command(argv=("true",))).exit_status == 0
+
+
+def test_a_hashed_name_is_known(sshd, address, host):
+    address.known_hosts.write_text(f"{paramiko.HostKeys.hash_host(address.known_as)} {sshd.host_key.public}\n")
+    assert host.run(Command(argv=("true",))).exit_status == 0
+
+
+def test_a_revoked_key_is_refused_although_another_file_lists_it(sshd, address, tmp_path):
+    revoked = tmp_path / "revoked"
+    revoked.write_text(f"@revoked * {sshd.host_key.public}\n")
+    configured = replace(address, other_known_hosts=[str(address.known_hosts), str(revoked)])
+    with pytest.raises(NodeError, match="as @revoked"):
+        SshHost(configured, "node").connect()
+    assert not sshd.received
+
+
 def test_the_users_own_keys_are_not_offered_to_a_node(sshd, host, tmp_path, monkeypatch):
     sshd.login = KeyPair.make()
     (tmp_path / ".ssh" / "id_ed25519").write_text(sshd.login.private)
