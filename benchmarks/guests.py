@@ -66,7 +66,7 @@ def _install_packages(folder: Path, root: Path) -> None:
         '--aptopt=Acquire::Check-Valid-Until "false"',
         f"--include={','.join(PACKAGES)}",
         f"--customize-hook=chroot \"$1\" sh -ec '{CREATE_DATABASE}'",
-        f"--customize-hook={image.STRIP_CREDENTIALS}",
+        '--customize-hook=rm "$1/etc/apt/sources.list"',
         debian.SUITE,
         str(unfinished),
     ]

@@ -21,8 +21,6 @@ PACKAGES = (
     "nftables", "openssh-server", "procps", "python3", "runc", "socat", "systemd-sysv", "util-linux", "zstd",
 )  # fmt: skip
 IMAGE_ARCHIVE = "image-{}-linux-amd64.tar.gz"
-STRIP_CREDENTIALS = 'sed -i "s|://[^ ]*@|://|" "$1/etc/apt/sources.list"'
-"""Removes the user and password of the Debian mirror, because the image can be exported."""
 IMAGE_BUILD_CPU_S = 60.0
 BUILD_TOOLS = {"mmdebstrap": "mmdebstrap", "mke2fs": "e2fsprogs", **APT_TOOLS}
 ROOTLESS_BUILD_TOOLS = {"fakeroot": "fakeroot", "newuidmap": "uidmap"}
@@ -123,7 +121,6 @@ def _build_mmdebstrap_argv(files: Path, root: Path) -> list[str]:
         # Unpack before the kernel package is installed, so that its initrd uses this configuration.
         f"--essential-hook=tar-in {shlex.quote(str(files))} /",
         '--customize-hook=chroot "$1" sh /usr/local/sbin/lab-setup',
-        f"--customize-hook={STRIP_CREDENTIALS}",
         SUITE,
         str(root),
     ]
