@@ -42,7 +42,7 @@ def lay_out_method(analysis: Analysis, level: int) -> Iterator[Block]:
         if settings:
             scope = f" of {_name_stages(stages)}" if len(by_settings) > 1 else ""
             yield from (Paragraph(f"The settings{scope} in `cases.toml`:"), Code("toml", settings))
-    if links := [*_link_manifests(analysis), *_link_commands(tables)]:
+    if links := [*_link_manifests(analysis), *_link_commands(tables), *_link_refusals(tables)]:
         yield Notes(" ".join(links), "soft")
 
 
@@ -93,11 +93,24 @@ def _link_commands(tables: list[StageTable]) -> Iterator[str]:
     for attempt in (table.attempts[0] for table in tables):
         if any("exec" in step or "patch" in step for step in recorded.read_steps(attempt)):
             version = escape_literal(name_exactly(attempt.cell))
-            yield f"The commands of `exec` and the bodies of `patch` are in {_link_plan(attempt)} of {version}."
+            link = _link_file(attempt, "raw/plan.json", "steps")
+            yield f"The commands of `exec` and the bodies of `patch` are in {link} of {version}."
 
 
-def _link_plan(attempt: Attempt) -> str:
+def _link_refusals(tables: list[StageTable]) -> Iterator[str]:
+    """Link to the first refusal of each ``patch`` step. The notes of the stage leave out what it quotes."""
+    linked = set()
+    for attempt in (attempt for table in tables for attempt in table.attempts):
+        for number, step in enumerate(recorded.read_steps(attempt), start=1):
+            file = f"raw/{number}-answer.json"
+            if "patch" in step and number not in linked and recorded.read_json(attempt, file).get("exit"):
+                linked.add(number)
+                name, version = map(escape_literal, (step["name"], name_exactly(attempt.cell)))
+                yield f"The whole refusal of step {name} is in {_link_file(attempt, file, 'answer')} of {version}."
+
+
+def _link_file(attempt: Attempt, file: str, title: str) -> str:
     if attempt.packed is None:
-        return f"the [steps]({quote(attempt.location)}/raw/plan.json)"
+        return f"the [{title}]({quote(attempt.location)}/{file})"
     folder = f"{reference.FOLDER}/" if reference.is_in_folder(attempt.path) else ""
-    return f"the file `raw/plan.json`, in the [packed attempt]({folder}{archive.NAME})"
+    return f"the file `{file}`, in the [packed attempt]({folder}{archive.NAME})"

@@ -17,6 +17,7 @@ from lab.workload_stages.pod_history.timeline import Event, Kind
 from lab.workload_stages.steps.descriptions import describe_action, describe_conditions
 from lab.workload_stages.steps.observation import PodSnapshot, Snapshot, StepResult, StepResults
 from lab.workload_stages.steps.outcomes import describe_outcome
+from lab.workload_stages.steps.refusals import omit_quotations
 from lab.workload_stages.steps.value_rows import list_value_entries
 
 GAP = "the watch of the API server had a gap, so a state that did not last may be missing"
@@ -232,7 +233,7 @@ def _iter_answer(step: StepResult) -> Iterator[str]:
     # The API server only warns about a field that it does not know, and drops it from a patch.
     has_warning = step.action == "patch" and "Warning: " in step.message
     if step.answer == "refused" or has_warning:
-        yield step.message
+        yield omit_quotations(step.message) if step.action == "patch" else step.message
     if step.command:
         yield _describe_output("output", step.command.output, is_cut="stdout" in step.command.cut)
         yield _describe_output("error output", step.command.error_output, is_cut="stderr" in step.command.cut)

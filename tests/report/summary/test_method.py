@@ -1,11 +1,13 @@
 """A summary has what a reader needs to repeat the experiment, and nothing that can be a credential."""
 
+import json
 import shutil
 
 import pytest
 
 from lab.claims.introduction import quote_introduction
 from lab.cli.main import main
+from lab.nodes.host import compute_sha256
 from lab.stages.common.values.settings import format_settings
 from lab.workload_stages.steps.descriptions import describe_action, describe_conditions
 from tests.conftest import ROOT
@@ -95,3 +97,22 @@ def test_reps_warns_if_no_stage_repeats(capfd):
     assert "--reps" not in capfd.readouterr().err
     assert main([*arguments, str(ROOT / "experiments/pressure")]) == 0
     assert "--reps" in capfd.readouterr().err
+
+
+def test_the_refusal_of_a_patch_has_its_reason_and_a_link_in_place_of_the_body(tmp_path):
+    folder = shutil.copytree(ROOT / "tests/released/0.19.0", tmp_path / "experiment")
+    results = folder / "results"
+    shutil.unpack_archive(results / "attempts.tar.xz", results)
+    (results / "attempts.tar.xz").unlink()
+    [answer] = results.glob("*/steps/*/raw/3-answer.json")
+    sums = answer.parent.parent / "SHA256SUMS"
+    old_digest = compute_sha256(answer)
+    text = 'The request is invalid: patch: Invalid value: "map[a:5 token:hunter2]": cannot convert int64 to string'
+    answer.write_text(json.dumps({"exit": 1, "text": text}))
+    sums.write_text(sums.read_text().replace(old_digest, compute_sha256(answer)))
+    main(["summary", str(folder)])
+
+    summary = (results / "summary.md").read_text()
+    assert "label: The request is invalid: patch: Invalid value: …: cannot convert int64 to string" in summary
+    assert f"refusal of step label is in the [answer]({answer.relative_to(results)})" in summary
+    assert "hunter2" not in summary
