@@ -22,8 +22,6 @@ from tests.helpers import bundled_results
 from tests.helpers.git import Repository
 from tests.helpers.stored_files import find_files
 
-pytestmark = pytest.mark.ci
-
 EXPERIMENTS = [
     path.parent.parent
     for path in [ROOT / "results" / "summary.md", *find_files(ROOT, "experiments/*/results/summary.md")]
