@@ -25,7 +25,7 @@ from lab.results.store import Attempt
 
 CLOCK_TOLERANCE_S = 60
 
-Facts = tuple[tuple[str, str], ...]
+Facts = frozendict[str, str]
 
 
 @dataclass(frozen=True, eq=False)
@@ -143,11 +143,8 @@ def rank(attempt: Attempt) -> tuple[bool, float, int]:
 
 
 def get_facts(attempt: Attempt) -> Facts:
-    """Return the facts that define a stored measurement's node type, as sorted pairs like ``("provider", "local")``.
-
-    Two measurements can share a table only if they have exactly the same pairs.
-    """
-    return tuple(sorted(attempt.environment.must_agree.items()))
+    """Return the facts that define an attempt's kind of node, such as ``{"provider": "local", "vcpus": "2"}``."""
+    return frozendict(sorted(attempt.environment.must_agree.items()))
 
 
 def get_choice_key(attempt: Attempt) -> tuple[Facts, str, Cell]:

@@ -168,7 +168,7 @@ class ResultGrid[Stored: Attempt]:
         """
 
         def identify(standing: Standing) -> tuple[object, ...]:
-            return dict(standing.kind).get("provider"), standing.cell, standing.stage
+            return standing.kind.get("provider"), standing.cell, standing.stage
 
         worked = {identify(standing): standing.kind for standing in self.standings if standing.state is State.CURRENT}
         failed = [standing for standing in self.standings if standing.state is State.FAILED]
