@@ -99,10 +99,10 @@ def test_other_commands_do_not_keep_secrets():
     assert measure_limits(workloads) == (0, 32)
 
 
-def test_the_stamp_covers_settings_but_no_secret_values(tmp_path):
+def test_the_stamp_covers_settings_and_secrets(tmp_path):
     text = MANIFEST.read_text()
     inputs = manifests(build(tmp_path, text))
-    assert inputs == manifests(build(tmp_path, text.replace("hunter2", "changed")))
+    assert inputs != manifests(build(tmp_path, text.replace("hunter2", "changed")))
     assert inputs != manifests(build(tmp_path, text.replace('"7"', '"8"')))
     assert inputs != manifests(build(tmp_path, text, stages={"watch": {"duration_s": 5}}))
 
