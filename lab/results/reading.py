@@ -3,21 +3,19 @@
 Parsed values and verdicts are never stored, so a fix in a parser also applies to existing results.
 """
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, fields
 from functools import partial
-from operator import attrgetter
 from typing import Any
 
 from lab.claims import history, ranges
-from lab.claims.judge import add_warning, judge
+from lab.claims.judge import judge
 from lab.core.model import EXIT_UNKNOWN, Judgement, Verdict, combine_exit_codes, get_exit_code
-from lab.core.old_rules import OldRule
 from lab.experiment.model import Experiment
 from lab.parsers.starvation import PROVIDER
 from lab.results.earlier.claim_ranges import list_earlier_ranges
 from lab.results.earlier.migration import find_prior_claims
-from lab.results.earlier.old_rules import read_with_rules
+from lab.results.earlier.old_rules import add_caveats, read_with_rules
 from lab.results.identity.stored import read_unedited
 from lab.results.stand_ins import find_written, has_ended_doubt
 from lab.results.store import Attempt
@@ -30,54 +28,6 @@ Examples are a setting in cases.toml that the stage overrode, and a LimitRange t
 """
 UNSTARTABLE = "unstartable.txt"
 """The name of the raw file in which a failed stage lists the pods that Kubernetes cannot run as they are written."""
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class _Caveat:
-    """A warning that a verdict depends on an outdated parsing rule.
-
-    For example, earlier releases of the lab counted an eviction as a restart. Their measurements are still parsed that
-    way, so that their verdicts stay the same. If the current rule would change the verdict on a claim about
-    ``restarts``, that verdict gets the warning.
-    """
-
-    rule: OldRule
-    name: str
-    aspect: Callable[[Judgement], object]
-    warning: str
-
-    def apply(self, judgement: Judgement, by_old_rule: Judgement, by_current_rule: Judgement) -> Judgement:
-        if self.aspect(by_old_rule) == self.aspect(by_current_rule):
-            return judgement
-        return add_warning(judgement, self.warning)
-
-
-_CAVEATS = (
-    _Caveat(
-        rule=OldRule.WHOLE_TAILS,
-        name="log_tail",
-        aspect=attrgetter("verdict"),
-        warning="log_tail is full, and its release did not record if lines were dropped: measure again",
-    ),
-    _Caveat(
-        rule=OldRule.WRITTEN_RESTARTS,
-        name="restarts",
-        aspect=attrgetter("verdict", "reason"),
-        warning="its release counted an eviction as a restart, and this one does not: measure again",
-    ),
-    _Caveat(
-        rule=OldRule.UNSTARTED_RESTARTS,
-        name="restarts",
-        aspect=attrgetter("verdict"),
-        warning="its release counted 0 restarts for a container that never started: ask for its state instead",
-    ),
-    _Caveat(
-        rule=OldRule.ONLY_SNAPSHOTS,
-        name="became_ready",
-        aspect=attrgetter("verdict"),
-        warning="its release looked only at the end of each step, and could miss a brief readiness: measure again",
-    ),
-)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -167,13 +117,9 @@ def read(attempt: Attempt, claims: history.ClaimFile, experiment: Experiment | N
     provider = attempt.environment.must_agree.get("provider", "")
     raw = {**read_with_rules(attempt, partial(read_unedited, attempt, claims.path.parent)), PROVIDER: provider}
     written = partial(find_written, attempt, experiment)
-    judged = judge(stage, attempt.cell, raw, claims.claims, later, written)
-    judgements = judged.judgements
-    for caveat in _CAVEATS:
-        if caveat.rule in raw and caveat.name in claims.text:
-            without_rule = {name: text for name, text in raw.items() if name != caveat.rule}
-            current = judge(stage, attempt.cell, without_rule, claims.claims, later, written)
-            judgements = tuple(map(caveat.apply, judgements, judged.judgements, current.judgements, strict=True))
+    judge_raw = partial(judge, stage, attempt.cell, claims=claims.claims, later=later, find_written=written)
+    judged = judge_raw(raw)
+    judgements = add_caveats(judged.judgements, raw, claims.text, judge_raw)
     is_doubt_ended = False
     if experiment and judged.stand_ins and any(judgement.decided for judgement in judgements):
         is_doubt_ended = has_ended_doubt(attempt.stage, judgements, judged.stand_ins, experiment)

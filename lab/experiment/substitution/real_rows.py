@@ -195,18 +195,12 @@ REAL_ROWS = (
 )
 
 
-def _withhold_token(draft: Draft) -> None:
-    draft.spec.setdefault("automountServiceAccountToken", False)
-
-
 RETIRED_ROWS = (
     Substitution(
         id="api-token",
         name="API token",
         reason="none unless the pod asks for one",
         decides=decisions.TOKEN,
-        edits=("spec.automountServiceAccountToken",),
-        edit=_withhold_token,
         routine=True,
         real_images=True,
     ),
@@ -215,9 +209,7 @@ RETIRED_ROWS = (
         name="image volumes",
         reason="replaced by an emptyDir",
         decides=decisions.STORAGE,
-        edits=("spec.volumes",),
-        edit=lambda draft: _replace_volumes(draft, lambda volume: "image" in volume),
         real_images=True,
     ),
 )
-"""Releases up to 0.5.0 applied these instead of API_ACCESS. They serve to read and recognize their attempts."""
+"""Only attempts of releases up to 0.5.0 have these rows."""

@@ -91,21 +91,10 @@ def find_miss(hog: Sequence[Record], config: Mapping[str, Any]) -> Available | N
 
     In a miss, MemAvailable is below the eviction threshold but the kubelet's ``memory.available`` is not. Return both
     figures, or None if there was no miss. ``hog`` is the output of node-scripts/hog.py, and ``config`` is the kubelet
-    configuration.
+    configuration. Each figure is the median of the last samples.
     """
-    held = None if hog[-1]["ok"] else read_held(hog, config)
-    if held is None:
+    if hog[-1]["ok"]:
         return None
-    available, threshold_mib = held
-    return available if available.kernel_mib < threshold_mib <= available.kubelet_mib else None
-
-
-def read_held(hog: Sequence[Record], config: Mapping[str, Any]) -> tuple[Available, int] | None:
-    """Return the node's available memory in the last seconds of memory pressure, and the eviction threshold in MiB.
-
-    The available memory is given both as the kubelet's ``memory.available`` and as the kernel's MemAvailable. Each is
-    the median of the last samples in ``hog``, the output of node-scripts/hog.py. Return None if no sample has both.
-    """
     samples = [sample for sample in filter_by_kind(hog, "sample")[-LAST_SAMPLES:] if _has_figures(sample)]
     if not samples:
         return None
@@ -115,7 +104,7 @@ def read_held(hog: Sequence[Record], config: Mapping[str, Any]) -> tuple[Availab
         kubelet_mib=statistics.median_low(sample["summary"]["available"] for sample in samples) // MIB,
         kernel_mib=statistics.median_low(sample["mem_available_kib"] for sample in samples) // 1024,
     )
-    return available, threshold.mib
+    return available if available.kernel_mib < threshold.mib <= available.kubelet_mib else None
 
 
 def _has_figures(sample: Record) -> bool:
