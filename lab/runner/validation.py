@@ -22,7 +22,7 @@ from lab.results.grid import ResultGrid
 from lab.results.identity.compare import FLAG_BY_INPUT
 from lab.results.standing import Standing
 from lab.results.store import Attempt
-from lab.runner import claim_check
+from lab.runner import claim_check, foreseen
 from lab.runner.lab import Lab
 from lab.runner.plan import Plan
 from lab.stages import by_name, ignored_settings, list_default_names
@@ -208,6 +208,10 @@ def list_warnings(plan: Plan, lab: Lab) -> list[str]:
         lab.claims.claims, lab.experiment, has_article_threshold=lab.has_article_threshold
     )
     warnings += _explain_rankings(plan, lab)
+    if lab.provider.name == "local":
+        warnings += foreseen.list_size_warnings(plan.stages, lab.experiment, lab.kubelet_settings)
+    if by_name["steps"] in plan.stages:
+        warnings += foreseen.list_wait_warnings(lab.experiment)
     for stage in plan.stages:
         warnings += ignored_settings.list_substitutions(stage, lab.experiment)
     warnings += ignored_settings.describe_unused(_list_all_stages(plan, lab), plan.stages, lab.experiment)
