@@ -6,6 +6,7 @@ from typing import Any
 from msgspec import Struct, ValidationError, convert, field, structs
 
 from lab.core.model import JSON, ParseError
+from lab.rules.pods import will_restart
 from lab.rules.statuses import Termination, count_restarts, is_stopped_by_deletion
 
 ABSENT = "absent"
@@ -187,6 +188,17 @@ class Status(_Record, frozen=True):
         if self.is_finished:
             return self.phase == "Succeeded"
         return self.find("Ready").reason == "PodCompleted"
+
+    def has_ended(self, container: Mapping[str, Any], spec: Mapping[str, Any]) -> bool:
+        """Return whether a container of the pod with this ``spec`` has exited, and will not be restarted."""
+        ended = self.containers.get(container["name"], NOT_CREATED).state.terminated
+        return ended is not None and not will_restart(container, spec, ended.exit_code, is_init=False)
+
+    def is_phase_outdated(self, spec: Mapping[str, Any]) -> bool:
+        """Return whether all containers have ended for good. The kubelet sets the last phase seconds after that."""
+        if self.phase != "Running" or any(container.is_running for container in self.containers.values()):
+            return False
+        return all(self.has_ended(container, spec) for container in spec["containers"])
 
     def find(self, condition: str) -> Condition:
         """Return a condition; an empty one if it is absent."""

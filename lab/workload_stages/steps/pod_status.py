@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Any
 
 from lab.claims.api_objects import ApiObject, ApiShape
-from lab.core.partial_text import TextReader
+from lab.core.partial_text import TextReader, UnknownPart
 from lab.manifest.workloads import get_mapping, list_containers
 from lab.parsers.pods import ListedPod
 from lab.stages.common.values.declarations import Each, Shape
@@ -16,6 +16,10 @@ from lab.stages.common.values.declarations import Each, Shape
 POD_STATUS = "PodStatus"
 RESOURCE_LIST = "ResourceList"
 LIST_PREFIX = "[]"
+OUTDATED_PHASE = UnknownPart(
+    "was read after the pod's containers had ended, but before the kubelet had updated it",
+    'add a step with wait = "settled", and read that one',
+)
 
 
 @functools.cache
@@ -39,6 +43,8 @@ def view_status(pod: ListedPod, reader: TextReader) -> ApiObject | None:
     status = get_mapping(pod.item, "status")
     if not status:
         return None
+    if pod.status.is_phase_outdated(pod.spec):
+        status = {**status, "phase": OUTDATED_PHASE}
     converter = _Converter(reader, _list_resource_names(pod.spec))
     return converter.convert_object(status, POD_STATUS)
 

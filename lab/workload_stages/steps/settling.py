@@ -8,7 +8,6 @@ from dataclasses import replace
 from lab.core.model import JSON, NodeError
 from lab.experiment.schema import NODE
 from lab.kubernetes.client.status import NOT_CREATED, Condition, StateDetails, Status, read_status
-from lab.rules.pods import will_restart
 from lab.rules.quantities import parse_quantity
 from lab.stages.common.collecting.context import StageContext
 from lab.stages.common.collecting.startup import CONFIRM_S, START_ERRORS, StartWatch, Stuck, StuckCause
@@ -137,17 +136,11 @@ def get_transient_state(pod: JSON) -> str:
     if status.phase != "Running":
         return status.summarize()
     # Once all containers have ended, the pod is about to get its final phase.
-    remaining = [entry for entry in pod["spec"]["containers"] if not _has_ended(entry, pod["spec"], status)]
+    remaining = [entry for entry in pod["spec"]["containers"] if not status.has_ended(entry, pod["spec"])]
     are_ready = all(status.containers.get(entry["name"], NOT_CREATED).ready for entry in remaining)
     if remaining and are_ready:
         return _compare_with_spec(pod, status, remaining)
     return status.summarize()
-
-
-def _has_ended(container: JSON, spec: JSON, status: Status) -> bool:
-    """Return whether a regular container has exited, and will not be restarted."""
-    ended = status.containers.get(container["name"], NOT_CREATED).state.terminated
-    return ended is not None and not will_restart(container, spec, ended.exit_code, is_init=False)
 
 
 def _compare_with_spec(pod: JSON, status: Status, containers: Sequence[JSON]) -> str:

@@ -45,7 +45,7 @@ from lab.workload_stages.steps.observation import (
     StepResults,
 )
 from lab.workload_stages.steps.pod_events import NAMES, PodEvents
-from lab.workload_stages.steps.pod_status import POD_STATUS, describe_type, view_status
+from lab.workload_stages.steps.pod_status import OUTDATED_PHASE, POD_STATUS, describe_type, view_status
 
 SHUTDOWN = Rule(is_sampled=True, noise=5.0)
 WATCH_GAP = UnknownPart("may lack a pod, because the watch of the API server had a gap", "measure again")
@@ -54,6 +54,10 @@ CONTAINER_TITLE = locate_by_title("container {}")
 
 def _check_starvation(pod: PodSnapshot) -> UnknownPart | None:
     return to_unknown_part(pod.container_starvation)
+
+
+def _check_phase(pod: PodSnapshot) -> UnknownPart | None:
+    return OUTDATED_PHASE if pod.listed.status.is_phase_outdated(pod.listed.spec) else _check_starvation(pod)
 
 
 def _check_status(pod: PodSnapshot) -> UnknownPart | None:
@@ -260,9 +264,7 @@ POD = Record[PodSnapshot](
             applies=lambda pod: len(pod.observed.containers) > 1,
         ),
         Field("uid", lambda pod: pod.listed.uid, lambda pod: pod.listed.source("metadata", "uid"), rule=NOT_COMPARED),
-        Field(
-            "phase", lambda pod: pod.listed.status.phase, lambda pod: pod.locate("phase"), why_unknown=_check_starvation
-        ),
+        Field("phase", lambda pod: pod.listed.status.phase, lambda pod: pod.locate("phase"), why_unknown=_check_phase),
         Field(
             "reason",
             lambda pod: pod.listed.status.reason,

@@ -69,6 +69,12 @@ def _select_containers(pod: WatchedPod) -> dict[str, WatchedPodContainer]:
     return {name: WatchedPodContainer(pod, container) for name, container in pod.containers.items()}
 
 
+def _check_phase(pod: WatchedPod) -> UnknownPart | None:
+    if pod.status and pod.status.is_phase_outdated(pod.spec):
+        return UnknownPart("was read before the kubelet had updated it", "watch for longer")
+    return _check_starvation(pod)
+
+
 def _locate_status(pod: WatchedPod) -> RawLine:
     return pod.status_source
 
@@ -194,7 +200,7 @@ POD = Record[WatchedPod](
     extras=[
         Alias(Field("status_class", lambda pod: pod.qos)),
         Alias(Field("class", lambda pod: pod.qos)),
-        Field("phase", lambda pod: pod.status and pod.status.phase, _locate_status, why_unknown=_check_starvation),
+        Field("phase", lambda pod: pod.status and pod.status.phase, _locate_status, why_unknown=_check_phase),
         Field("reason", lambda pod: pod.status and pod.status.reason, _locate_status),
         Field("message", lambda pod: pod.message, _locate_status, rule=NOT_COMPARED),
         Field("ready", lambda pod: pod.status and pod.status.is_ready, _locate_status, why_unknown=_check_starvation),

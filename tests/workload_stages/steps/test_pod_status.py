@@ -60,6 +60,19 @@ def test_a_claim_reads_any_field_and_tests_for_absent_keys(expression):
     assert judge(expression).verdict is Verdict.HELD
 
 
+@pytest.mark.parametrize("value", ["steps.loop.pods.batch.phase", "STATUS.phase"])
+@pytest.mark.parametrize(("policy", "verdict"), [("Never", Verdict.UNKNOWN), ("Always", Verdict.HELD)])
+def test_the_phase_is_unknown_between_the_last_exit_and_its_update(value, policy, verdict):
+    raw = dict(RAW)
+    state = {"terminated": {"exitCode": 137, "reason": "OOMKilled"}}
+    edit_pod(raw, "2-pods.json", "batch", {"spec.restartPolicy": policy, "status.containerStatuses.0.state": state})
+
+    judgement = judge(f"{value} == 'Running'", raw)
+
+    assert judgement.verdict is verdict
+    assert ("before the kubelet had updated it" in judgement.reason) == (verdict is Verdict.UNKNOWN)
+
+
 def test_the_verdict_names_the_absent_key():
     judgement = judge("'cpu' in STATUS.resources.limits")
 
