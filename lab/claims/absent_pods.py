@@ -50,7 +50,8 @@ def find_absent_pods(
         searched = _list_steps(_select_searched(pod, victims, mentions), absences)
         if searched and all(pod in absences[step] for step in searched):
             fact = f"did not run in step {' or '.join(searched)}"
-            asked.append(AbsentPod(pod, fact, absences[searched[-1]][pod].reason))
+            absence = absences[searched[-1]][pod]
+            asked.append(AbsentPod(pod, fact, absence.reason, absence.is_unstarted))
         elif own := [read for read in reads if read.pod == pod and OF_SURVIVAL & _list_fields(read)]:
             asked += _describe_unstarted(pod, own, absences)
         elif pod not in excluded:
@@ -78,7 +79,7 @@ def _describe_unstarted(pod: str, reads: Sequence[Read], absences: Absences) -> 
     for step in _list_steps(reads, absences)[-1:]:
         absence = absences[step].get(pod)
         if absence and absence.is_unstarted:
-            return [AbsentPod(pod, f"had not started by the end of step {step}", absence.reason)]
+            return [AbsentPod(pod, f"had not started by the end of step {step}", absence.reason, is_unstarted=True)]
     return []
 
 

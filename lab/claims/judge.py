@@ -136,8 +136,8 @@ def judge(
 
 
 def _allow_for_absences(judgement: Judgement, sought: Sequence[AbsentPod], others: Sequence[AbsentPod]) -> Judgement:
-    """A pod that did not run has not survived."""
-    if sought and judgement.verdict is Verdict.HELD:
+    """A pod that did not run has not survived. One that never started has not failed in any other way either."""
+    if any(pod.is_unstarted or judgement.verdict is Verdict.HELD for pod in sought):
         reason = _join_reasons([pod.describe() for pod in sought])
         return replace(judgement, verdict=Verdict.UNKNOWN, reason=reason, absent_pods=tuple(sought))
     pods = (*sought, *others)

@@ -310,6 +310,8 @@ class AbsentPod:
     fact: str
     """A clause such as ``did not run in step shortage``."""
     reason: str
+    is_unstarted: bool = False
+    """Whether it has never started, as opposed to one that has ended before."""
 
     def describe(self, *, with_reason: bool = True) -> str:
         """Return, for example, ``pod db did not run in step shortage: it was Pending``."""

@@ -82,9 +82,27 @@ def list_warned(judgement):
 def test_a_pod_that_did_not_run_has_not_survived(text, reason):
     survives, does_not = judge(text, f"not ({text})")
 
-    assert (survives.verdict, does_not.verdict) == (Verdict.UNKNOWN, Verdict.FALSIFIED)
+    is_unstarted = reason in ("Insufficient memory", "OutOfcpu")
+    assert survives.verdict is Verdict.UNKNOWN
+    assert does_not.verdict is (Verdict.UNKNOWN if is_unstarted else Verdict.FALSIFIED)
     assert reason in survives.reason
-    assert reason in does_not.warning
+    assert reason in does_not.reason
+
+
+@pytest.mark.parametrize(
+    ("text", "verdict"),
+    [
+        ("'pending/main' in steps.low.killed_containers", Verdict.UNKNOWN),
+        ("steps.low.pods.pending.phase == 'Succeeded'", Verdict.UNKNOWN),
+        ("steps.low.pods.pending.phase == 'Running'", Verdict.FALSIFIED),
+        ("'started' in steps.low.pods.pending.events", Verdict.FALSIFIED),
+        ("steps.low.pods.big.reason == 'Evicted'", Verdict.FALSIFIED),
+    ],
+)
+def test_a_pod_that_never_started_falsifies_only_a_claim_that_reads_its_start(text, verdict):
+    (judgement,) = judge(text)
+
+    assert judgement.verdict is verdict
 
 
 @pytest.mark.matrix
@@ -257,7 +275,14 @@ def test_a_verdict_of_0_15_0_stays_unless_it_rests_on_an_absent_pod(parts, opera
     (judgement,) = judge(text)
 
     assert list_errors(text) == []
-    assert judgement.verdict is ((Verdict.UNKNOWN if absent else Verdict.HELD) if holds else Verdict.FALSIFIED)
+    if holds:
+        assert judgement.verdict is (Verdict.UNKNOWN if absent else Verdict.HELD)
+    else:
+        # Nothing after the first false condition of an `and` is read.
+        first_false = next(index for index, part in enumerate(parts) if not eval(part[0], {"steps": steps}))
+        read = parts[: first_false + 1] if operator == " and " else parts
+        is_unstarted = any(pod == "pending" or (pod == "big" and step != "start") for _, step, pod in read)
+        assert judgement.verdict is (Verdict.UNKNOWN if is_unstarted else Verdict.FALSIFIED)
 
 
 @pytest.mark.parametrize(
