@@ -35,6 +35,12 @@ STRICT_ERRORS = ('unknown field "', 'duplicate field "')
 """The API server's warnings that are errors under kubectl's strict validation (``sigs.k8s.io/json``)."""
 QUOTA_REFUSAL = re.compile(r"(?:exceeded|failed) quota: (?P<quota>[^\s,:]+)[,:] ")
 """The API server's reason if a pod exceeds a quota, or lacks a request or limit that the quota counts."""
+_FIGURES = r"(?:,?[\w./-]+=[\d.]+[a-zA-Z]*)+"
+QUOTA_FIGURES = re.compile(
+    rf"exceeded quota: (?P<quota>\S+), requested: (?P<requested>{_FIGURES}), used: (?P<used>{_FIGURES}), "
+    rf"limited: (?P<limited>{_FIGURES})"
+)
+"""Each list has the resources that the request would exceed, such as ``pods=1,requests.cpu=500m``."""
 QUOTA_NOT_READY = "status unknown for quota: "
 POD_SECURITY_REFUSAL = "violates PodSecurity "
 POLICY_REFUSAL = "ValidatingAdmissionPolicy '"

@@ -4,7 +4,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
 
-from lab.claims.stand_ins import namespaces, neighbours, room, webhooks
+from lab.claims.stand_ins import kept_out, namespaces, neighbours, room, webhooks
 from lab.claims.stand_ins.sources import trace
 from lab.claims.stand_ins.written import Written
 from lab.core.model import JSON
@@ -77,14 +77,25 @@ class StandIns:
         return [read.step] if read.step else [*self._states] or [None]
 
     def _find_at(self, read: Read, moment: str | None) -> Iterator[Doubt]:
-        state = self._states.get(str(moment))
-        step = self._tables.get(moment, {})
-        for source in trace(replace(read, step=moment), step, state):
-            for addition in self._additions:
-                for pod in _list_decided(addition, source, state):
-                    yield Doubt(decision=addition.decision, read=read, pod=pod)
-            for name in self._list_subjects(source, step, state):
-                yield from self._find_in_pod(name, read, source, state)
+        for source in trace(replace(read, step=moment), self._tables.get(moment, {}), self._states.get(str(moment))):
+            yield from self._find_declared(read, source)
+            for shortfall in kept_out.list_shortfalls(source, self.written, self._tables, self._states):
+                yield from self._inherit(read, shortfall)
+
+    def _find_declared(self, read: Read, source: Read) -> Iterator[Doubt]:
+        state = self._states.get(str(source.step))
+        for addition in self._additions:
+            for pod in _list_decided(addition, source, state):
+                yield Doubt(decision=addition.decision, read=read, pod=pod)
+        for name in self._list_subjects(source, self._tables.get(source.step, {}), state):
+            yield from self._find_in_pod(name, read, source, state)
+
+    def _inherit(self, read: Read, shortfall: kept_out.Shortfall) -> list[Doubt]:
+        """Return the doubts about the pods that took the room of another, if that would fit without them."""
+        doubts: list[Doubt] = []
+        for name in shortfall.holders:
+            doubts += self._find_declared(read, Read(owner="pod", name=shortfall.room, step=shortfall.step, pod=name))
+        return doubts if shortfall.ends_without({doubt.pod for doubt in doubts} & shortfall.holders.keys()) else []
 
     def _list_subjects(self, source: Read, step: JSON, state: ClusterState | None) -> list[str]:
         """Return the edited pods on which a value depends. A refusal stands, whatever the lab does to other pods."""

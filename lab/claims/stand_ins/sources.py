@@ -8,7 +8,7 @@ from lab.core.model import JSON
 from lab.core.reads import Read
 from lab.experiment.schema import to_tuple
 from lab.experiment.substitution import values
-from lab.experiment.substitution.pod_state import PodState
+from lab.experiment.substitution.pod_state import DEFAULT_GRACE_PERIOD_S, PodState
 from lab.manifest.workloads import get_mapping
 from lab.stages.common.cluster_state import ClusterState
 
@@ -71,10 +71,22 @@ def trace(read: Read, step: JSON, state: ClusterState | None) -> list[Read]:
     ``delete = "web"`` depends on the ``shutdown_s`` of that pod.
     """
     sources = list(_trace_action(read, step, state)) if read.owner == "step" else [_rename(read)]
+    if state and any(_depends_on_preemption(source, step) for source in (read, *sources)):
+        victims = [name for name, pod in state.pods.items() if pod.is_preempted]
+        sources += [Read(owner="pod", name="shutdown_s", pod=name) for name in victims]
     traced: list[Read] = []
     for source in sources:
         traced += _trace_neighbours(_name_subject(source), state)
     return [replace(source, step=read.step) for source in traced]
+
+
+def _depends_on_preemption(read: Read, step: JSON) -> bool:
+    """A preemptor waits until its victims are gone. That prolongs its step, or else may outlast a short one."""
+    match str(step.get("wait") or step.get("until")).split():
+        case [seconds, "s"]:
+            is_applied = any(map(read.may_be_of, to_tuple(step.get("apply"))))
+            return is_applied and read.value in values.RUNNING and int(seconds) <= DEFAULT_GRACE_PERIOD_S
+    return read.name == "duration_s"
 
 
 def _rename(read: Read) -> Read:

@@ -8,7 +8,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 
 from lab.experiment.substitution.edited import EditedPod, SubstitutionEffect
-from lab.experiment.substitution.needs import find_references
+from lab.experiment.substitution.needs import TOKEN_CONFIG_MAP, find_references
 from lab.experiment.substitution.scheduling import is_constrained
 from lab.experiment.substitution.values import (
     ADDRESS,
@@ -19,6 +19,7 @@ from lab.experiment.substitution.values import (
     EXISTENCE,
     EXIT,
     FROM_RESOURCES,
+    NODE_ROOM,
     OOM_KILLS,
     ORDERS,
     OUTCOME,
@@ -26,6 +27,7 @@ from lab.experiment.substitution.values import (
     QUOTA,
     READINESS,
     RESTARTS,
+    ROOM,
     RUNNING,
     SCHEDULING,
     SHORTAGE,
@@ -34,7 +36,7 @@ from lab.experiment.substitution.values import (
     USAGE,
     WRITE,
 )
-from lab.manifest.workloads import get_mapping
+from lab.manifest.workloads import get_mapping, list_mappings
 
 Condition = Callable[[EditedPod], bool]
 USE_REAL_IMAGES = "set real_images = true in [node]"
@@ -131,9 +133,14 @@ def _has_lost_restart(pod: EditedPod) -> bool:
 
 def _has_lost_objects(pod: EditedPod) -> bool:
     """Return whether the pod has required a ConfigMap or a Secret that it no longer refers to."""
-    kept = {(kind, name) for kind, name, _ in find_references(pod.substituted)}
+    kept = {(kind, name) for kind, name, _ in find_references(pod.substituted)} | {TOKEN_CONFIG_MAP}
     required = {(kind, name) for kind, name, source in find_references(pod.original) if not source.get("optional")}
     return not required <= kept
+
+
+def _precedes_containers(pod: EditedPod) -> bool:
+    """An init container that is not a sidecar has exited before its pod runs, and then uses no memory."""
+    return not pod.original["containers"] and pod.runs_to_completion(pod.container_names[0])
 
 
 def _has_own_runtime(pod: EditedPod) -> bool:
@@ -156,6 +163,12 @@ def _may_lack_write_access(pod: EditedPod) -> bool:
 def _limits_ephemeral_storage(pod: EditedPod) -> bool:
     """An emptyDir counts against that limit, and a persistent volume does not."""
     return pod.sets("resources", "limits", "ephemeral-storage")
+
+
+def _limits_disk(pod: EditedPod) -> bool:
+    """The kubelet evicts a pod for files above such a limit, also after their writer has exited."""
+    volumes = list_mappings(pod.original, "volumes")
+    return _limits_ephemeral_storage(pod) or any("sizeLimit" in get_mapping(volume, "emptyDir") for volume in volumes)
 
 
 def _decide_runtime(action: str, applies: Condition) -> tuple[Decision, ...]:
@@ -204,30 +217,29 @@ RUNTIME = (
     *_decide_runtime("runs {pods} on runc", _has_own_runtime),
 )
 HANDLER_DECISION = _decide_runtime("runs {pods} on runc", lambda pod: pod.effects["runtime-handler"].names != ("runc",))
-_REPLACE_PROGRAM = "replaces the program of {pods}"
+REPLACE_PROGRAM = "replaces the program of {pods}"
+
+
+def _replace_program(values: frozenset[str], applies: Condition = lambda pod: True) -> Decision:
+    return Decision(
+        values=values,
+        action=REPLACE_PROGRAM,
+        remedy=USE_REAL_IMAGES,
+        applies=lambda pod: pod.has_program and applies(pod),
+        ends_with_load=True,
+    )
+
+
 PROGRAM = (
-    Decision(
-        values=OUTCOME | SHUTDOWN | USAGE | OOM_KILLS | SHORTAGE | (EVICTIONS - ORDERS),
-        action=_REPLACE_PROGRAM,
-        remedy=USE_REAL_IMAGES,
-        applies=lambda pod: pod.has_program,
-        ends_with_load=True,
-    ),
-    Decision(
-        values=EXISTENCE,
-        action=_REPLACE_PROGRAM,
-        remedy=USE_REAL_IMAGES,
-        applies=lambda pod: pod.has_program and pod.state.may_linger,
-        ends_with_load=True,
+    _replace_program(OUTCOME | SHUTDOWN | USAGE | OOM_KILLS),
+    _replace_program(SHORTAGE | (EVICTIONS - ORDERS), lambda pod: not _precedes_containers(pod) or _limits_disk(pod)),
+    _replace_program(EXISTENCE | ROOM, lambda pod: pod.state.may_linger),
+    # The program of a Job would end.
+    _replace_program(
+        ROOM, lambda pod: pod.runs_to_completion(pod.container_names[0]) and not _precedes_containers(pod)
     ),
     # A command sees the processes and files of the program.
-    Decision(
-        values=COMMAND,
-        action=_REPLACE_PROGRAM,
-        remedy=USE_REAL_IMAGES,
-        applies=lambda pod: pod.has_program and not pod.has_real_image,
-        ends_with_load=True,
-    ),
+    _replace_program(COMMAND, lambda pod: not pod.has_real_image),
     Decision(
         values=COMMAND,
         action="replaces the image of {pods}",
@@ -237,9 +249,9 @@ PROGRAM = (
     # The eviction stages cannot run real images.
     Decision(
         values=ORDERS,
-        action=_REPLACE_PROGRAM,
+        action=REPLACE_PROGRAM,
         remedy=f"{ONLY_A_CLUSTER}. To assume how much memory the program uses, set memory_mib in cases.toml",
-        applies=lambda pod: pod.has_program and not pod.has_load,
+        applies=lambda pod: pod.has_program and not pod.has_load and not _precedes_containers(pod),
     ),
 )
 
@@ -310,7 +322,12 @@ VOLUME_DECISIONS = (
         applies=lambda pod: not _has_lost_objects(pod),
     ),
 )
-USER = (Decision(values=COMMAND | WRITE, action="runs {pods} as user 65534", remedy="set runAsUser in the manifest"),)
+USER = (
+    # With runAsNonRoot, the kubelet refuses to start an image whose user is root.
+    Decision(
+        values=RUNNING | COMMAND | WRITE, action="runs {pods} as user 65534", remedy="set runAsUser in the manifest"
+    ),
+)
 PAGE_CACHE = (
     Decision(
         values=COMMAND | WRITE,
@@ -322,7 +339,7 @@ PROFILES = _affect_programs("removes the security profiles of {pods}", ONLY_A_CL
 _REMOVE_CONSTRAINTS = "removes the scheduling constraints of {pods}"
 PLACEMENT = (
     Decision(
-        values=SCHEDULING,
+        values=SCHEDULING | NODE_ROOM,
         action=_REMOVE_CONSTRAINTS,
         remedy=ONLY_A_CLUSTER,
         applies=lambda pod: is_constrained(pod.original, pod.state),
@@ -338,7 +355,7 @@ PLACEMENT = (
 )
 _PROVIDE_DEVICES = "provide them with a program in [node], and define any resource claims in manifests/"
 DEVICES = (
-    Decision(values=SCHEDULING, action="removes the devices of {pods}", remedy=_PROVIDE_DEVICES),
+    Decision(values=SCHEDULING | NODE_ROOM, action="removes the devices of {pods}", remedy=_PROVIDE_DEVICES),
     *_affect_programs("removes the devices of {pods}", _PROVIDE_DEVICES),
 )
 _BYPASS_SCHEDULER = "starts {pods} without the scheduler or devices"
@@ -349,7 +366,7 @@ DEVICE_QUOTA = (
 TOKEN = _cause_failures("gave {pods} no API token", "measure again")
 NO_API_ACCESS = _cause_failures("keeps {pods} from the API server", ONLY_A_CLUSTER)
 _ANY_USER = Decision(
-    values=OUTCOME,
+    values=OUTCOME | COMMAND,
     action="lets any user write to the volumes of {pods}",
     remedy="set fsGroup in the manifest",
     applies=_may_lack_write_access,
@@ -358,12 +375,14 @@ _ANY_USER = Decision(
 
 def _replace_volumes(action: str) -> tuple[Decision, ...]:
     return (
-        Decision(values=COMMAND, action=action, remedy=ONLY_A_CLUSTER),
+        Decision(
+            values=COMMAND, action=action, remedy=ONLY_A_CLUSTER, applies=lambda pod: pod.state.has_failed_command
+        ),
         Decision(
             values=OUTCOME | {"step.evicted"}, action=action, remedy=ONLY_A_CLUSTER, applies=_limits_ephemeral_storage
         ),
         Decision(
-            values=OUTCOME,
+            values=OUTCOME | COMMAND,
             action="loses the data in the volumes of {pods} when the pod is deleted",
             remedy=ONLY_A_CLUSTER,
             applies=lambda pod: pod.state.is_recreated,

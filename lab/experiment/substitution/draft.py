@@ -9,12 +9,12 @@ from lab.core.model import JSON
 from lab.experiment.cases import Case
 from lab.experiment.substitution.decisions import Decision
 from lab.experiment.substitution.edited import EditedPod, SubstitutionEffect
-from lab.experiment.substitution.needs import REFERENCES, get_referenced_name
+from lab.experiment.substitution.needs import REFERENCES, TOKEN_CONFIG_MAP, get_referenced_name
 from lab.manifest.workloads import get_mapping, list_containers, list_mappings
 
 BUILT_IN_OBJECTS = (
     ("ServiceAccount", "default"),
-    ("ConfigMap", "kube-root-ca.crt"),
+    TOKEN_CONFIG_MAP,
     ("PriorityClass", "system-cluster-critical"),
     ("PriorityClass", "system-node-critical"),
 )

@@ -14,6 +14,8 @@ REFERENCES = {
     "secretRef": "Secret",
     "secretKeyRef": "Secret",
 }
+TOKEN_CONFIG_MAP = ("ConfigMap", "kube-root-ca.crt")
+"""Every namespace has it, and the API server adds it to each pod that gets a token."""
 _NAME = r"([a-z][a-z0-9.-]{0,252})"
 _HOST = re.compile(rf"://(?:[^/@\s]*@)?+{_NAME}|\b{_NAME}(?<=\.svc)\b|(?:^|=){_NAME}:\d{{2,5}}$|HOST={_NAME}$")
 _VARIABLE = r"(?:\$\{[^{}\s]{1,99}\}|\$\([^()/]{1,99}\)|\$\w+)"

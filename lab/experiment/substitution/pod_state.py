@@ -6,6 +6,7 @@ from dataclasses import dataclass, field
 from lab.core.model import JSON
 from lab.experiment.schema import NODE
 
+DEFAULT_GRACE_PERIOD_S = 30
 NODE_LABELS = {"kubernetes.io/os": "linux", "kubernetes.io/arch": "amd64", "kubernetes.io/hostname": NODE}
 """The labels that a pod can rely on before the node exists."""
 
@@ -47,3 +48,8 @@ class PodState:
     """When it was created, on the node's clock."""
     ended_s: float | None = None
     """When its last container ended, if its phase is Succeeded or Failed."""
+
+    @property
+    def takes_node_room(self) -> bool:
+        """Whether its requests count against the node."""
+        return self.is_on_node and not self.has_ended

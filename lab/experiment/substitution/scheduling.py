@@ -9,21 +9,31 @@ _REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
 
 
 def is_constrained(spec: Object, state: PodState) -> bool:
-    """Return whether a pod has a constraint other than a preference, or a selector that the node satisfies."""
+    """Return whether a constraint may keep a pod off the node even if no other pod is there."""
     if spec.get("nodeName", NODE) != NODE or spec.get("schedulingGates"):
         return True
     if spec.get("schedulerName", "default-scheduler") != "default-scheduler":
         return True
+    if any(spread.get("topologyKey") not in state.node_labels for spread in _list_required_spreads(spec)):
+        return True
+    return bool(_list_required_terms(spec, "podAffinity")) or not _selects_node(spec, state.node_labels)
+
+
+def list_repelling_selectors(spec: Object) -> list[Object]:
+    """Return the selectors of the pods with which this one may not share the only node.
+
+    One node is one domain, so a spread constraint has a skew only if its ``minDomains`` asks for more.
+    """
+    spreads = [spread for spread in _list_required_spreads(spec) if spread.get("minDomains") not in (None, 1)]
+    return [get_mapping(term, "labelSelector") for term in (*_list_required_terms(spec, "podAntiAffinity"), *spreads)]
+
+
+def _list_required_spreads(spec: Object) -> list[Object]:
     spreads = list_mappings(spec, "topologySpreadConstraints")
-    if any(spread.get("whenUnsatisfiable") != "ScheduleAnyway" for spread in spreads):
-        return True
-    if list_required_terms(spec, "podAffinity") or list_required_terms(spec, "podAntiAffinity"):
-        return True
-    return not _selects_node(spec, state.node_labels)
+    return [spread for spread in spreads if spread.get("whenUnsatisfiable") != "ScheduleAnyway"]
 
 
-def list_required_terms(spec: Object, kind: str) -> list[Object]:
-    """Return the required terms of a pod's ``podAffinity`` or ``podAntiAffinity``."""
+def _list_required_terms(spec: Object, kind: str) -> list[Object]:
     return list(list_mappings(get_mapping(get_mapping(spec, "affinity"), kind), _REQUIRED))
 
 

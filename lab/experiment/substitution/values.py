@@ -34,6 +34,10 @@ EXISTENCE = name_values("step", "pods")
 """Whether a pod is listed after a step."""
 RUNNING = PHASE | READINESS | STARTED
 SCHEDULING = RUNNING | name_values("step", "preempted", "rejected")
+NODE_ROOM = name_values("pod", "node_room")
+"""Whether a pod takes room on the node. A pod that lacks this room inherits the doubt."""
+QUOTA_ROOM = name_values("pod", "quota_room")
+ROOM = NODE_ROOM | QUOTA_ROOM
 QUOTA = name_values("pod", "answer")
 """The API server's answer in the stages ``quota`` and ``dry-run``."""
 ANSWER = name_values("step", "answer", "message")

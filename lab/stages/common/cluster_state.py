@@ -30,6 +30,8 @@ class ClusterState:
     """Whether the node is short of memory, so that the usage of one pod can decide the fate of another."""
     is_refused: bool = False
     """Whether the API server has refused the request of this step."""
+    message: str = ""
+    """Its reason for that."""
     time_s: float = 0.0
     """The node's clock, or 0 in a plan and in a stage that does not follow its pods over time."""
 
@@ -50,7 +52,7 @@ def read_state(
         pod = _read_pod(listed, node_labels)
         if is_own(listed):
             pods[listed.name] = pod
-        elif pod.is_on_node and not pod.has_ended:
+        elif pod.takes_node_room:
             other_specs.append(pod.spec)
     allocatable = get_mapping(get_mapping(node, "status"), "allocatable")
     return ClusterState(pods=pods, other_specs=other_specs, allocatable=allocatable)

@@ -5,12 +5,10 @@ from dataclasses import replace
 
 from lab.core.model import JSON, Raw
 from lab.experiment.schema import NODE, to_tuple
-from lab.experiment.substitution.pod_state import PodState
+from lab.experiment.substitution.pod_state import DEFAULT_GRACE_PERIOD_S, PodState
 from lab.stages.common.cluster_state import ClusterState, States, read_state
 from lab.workload_stages.pod_history.timeline import Event, Kind, Limit
 from lab.workload_stages.steps.observation import Snapshot, StepResult, StepResults
-
-DEFAULT_GRACE_PERIOD_S = 30
 
 
 def follow_pods(raw: Raw, tables: Sequence[JSON], results: StepResults) -> States:
@@ -40,7 +38,12 @@ def follow_pods(raw: Raw, tables: Sequence[JSON], results: StepResults) -> State
         pods = dict.fromkeys(snapshot.gone_pods, PodState(has_ended=True, is_stopping=True)) | pods
         previous = {pod_name: _add_step(pod, pod_name, step, has_pressure) for pod_name, pod in pods.items()}
         states[str(name)] = replace(
-            state, pods=previous, has_pressure=has_pressure, is_refused=step.answer == "refused", time_s=snapshot.time_s
+            state,
+            pods=previous,
+            has_pressure=has_pressure,
+            is_refused=step.answer == "refused",
+            message=step.message,
+            time_s=snapshot.time_s,
         )
     return states
 

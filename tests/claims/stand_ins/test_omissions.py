@@ -124,6 +124,35 @@ def test_a_removed_host_port_decides_only_beside_another(warn):
     assert warn("steps.b.pods.second.phase", listen("first", 80), listen("second", 81)) == ""
 
 
+def avoid(app):
+    term = {"topologyKey": "kubernetes.io/hostname", "labelSelector": {"matchLabels": {"app": app}}}
+    return {"affinity": {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}}}
+
+
+def spread(**fields):
+    constraint = {"topologyKey": "kubernetes.io/hostname", "whenUnsatisfiable": "DoNotSchedule", "maxSkew": 1}
+    return {"topologySpreadConstraints": [constraint | {"labelSelector": {"matchLabels": {"app": "second"}}} | fields]}
+
+
+@pytest.mark.parametrize(
+    ("spec", "replicas", "is_decided"),
+    [
+        (avoid("second"), 1, False),
+        (avoid("second"), 2, True),
+        (avoid("first"), 1, True),
+        (avoid("absent"), 2, False),
+        (spread(), 1, False),
+        (spread(), 2, False),
+        (spread(minDomains=2), 1, False),
+        (spread(minDomains=2), 2, True),
+        (spread(topologyKey="topology.kubernetes.io/zone"), 1, True),
+    ],
+)
+def test_a_constraint_between_pods_decides_only_beside_one_that_it_selects(warn, spec, replicas, is_decided):
+    objects = build_deployment("first"), build_deployment("second", replicas, spec=spec)
+    assert ("scheduling constraints" in warn("steps.b.pods.second.phase", *objects)) == is_decided
+
+
 @pytest.mark.parametrize(
     ("webhook", "decided"),
     [

@@ -60,6 +60,7 @@ PROBE = {"exec": {"command": ["false"]}}
 GPU = {"resources": {"limits": {"a.io/gpu": 1}}}
 QUOTA = {"kind": "ResourceQuota", "metadata": {"name": "gpus"}, "spec": {"hard": {"requests.a.io/gpu": 1}}}
 MOUNT = {"volumeMounts": [{"name": "data", "mountPath": "/data"}]}
+AS_USER = {"securityContext": {"runAsUser": 999}}
 ABSENT = {"envFrom": [{"secretRef": {"name": "absent"}}]}
 EPHEMERAL = {"volumes": [{"name": "data", "ephemeral": {"volumeClaimTemplate": {"spec": {}}}}]}
 CLAIM = {"volumes": [{"name": "data", "persistentVolumeClaim": {"claimName": "data"}}]}
@@ -83,8 +84,8 @@ EXAMPLES = {
     "placement": (f"{WEB}.phase", {"spec": {"nodeSelector": {"disk": "ssd"}}}),
     "devices": (f"{WEB}.phase", {"container": GPU}),
     "device quota": ("steps.a.preempted", {"container": GPU, "objects": [QUOTA]}),
-    "new volumes": (OUTPUT, {"container": MOUNT, "spec": EPHEMERAL, "cases": REAL}),
-    "persistent volumes": (OUTPUT, {"container": MOUNT, "spec": CLAIM, "cases": REAL}),
+    "new volumes": (OUTPUT, {"container": MOUNT | AS_USER, "spec": EPHEMERAL, "cases": REAL}),
+    "persistent volumes": (OUTPUT, {"container": MOUNT | AS_USER, "spec": CLAIM, "cases": REAL}),
     "missing objects": (f"{WEB}.phase", {"container": ABSENT, "cases": REAL}),
 }
 """For every row that decides something: a value that it decides, and a pod to which it applies."""
@@ -190,8 +191,8 @@ def test_every_declared_value_is_one_that_a_stage_measures():
     for row in ROWS.values():
         for decision in row.decides:
             declared.update(decision.values)
-    # These two stand for several measured values.
-    assert declared - measured == {"pod.address", "step.shortage"}
+    # These stand for several measured values.
+    assert declared - measured == {"pod.address", "pod.node_room", "pod.quota_room", "step.shortage"}
 
 
 @pytest.mark.parametrize(
@@ -347,6 +348,46 @@ def test_a_claim_template_decides_an_exit_only_if_it_differs_from_an_empty_dir(w
     warning = warn(expression, objects=[build_stateful_set(**fields)], cases=REAL, steps=RECREATE)
     assert action in warning
     assert bool(warning) == bool(action)
+
+
+@pytest.mark.parametrize("volumes", [EPHEMERAL, CLAIM])
+@pytest.mark.parametrize(
+    ("state", "is_decided"),
+    [(PodState(), False), (PodState(has_failed_command=True), True), (PodState(is_recreated=True), True)],
+)
+def test_a_replaced_volume_decides_a_command_that_fails_or_may_miss_data(warn, tmp_path, volumes, state, is_decided):
+    assert warn(OUTPUT, container=MOUNT, spec=volumes, cases=REAL) == ""
+
+    planned = plan_stand_ins(by_name["steps"], read_experiment(tmp_path), has_article_threshold=False)
+    measured = replace(planned, read_states=lambda: {"inside": ClusterState(pods={"web": state})})
+    assert bool(measured.find_doubts([Read(owner="step", name="output", step="inside")])) == is_decided
+
+
+def test_the_config_map_of_the_token_is_not_a_lost_object(warn, tmp_path):
+    warn("True", container=MOUNT, spec=CLAIM)
+    planned = plan_stand_ins(by_name["steps"], read_experiment(tmp_path), has_article_threshold=False)
+    token = {"name": "kube-api-access", "projected": {"sources": [{"configMap": {"name": "kube-root-ca.crt"}}]}}
+    planned.pods["web"].original["volumes"].append(token)
+
+    assert planned.find_doubts([Read(owner="pod", name="phase", step="a", pod="web")]) == []
+
+
+def test_the_added_user_decides_whether_a_pod_starts(warn):
+    assert "set runAsUser" in warn(f"{WEB}.phase", spec={"securityContext": {"runAsNonRoot": True}})
+    assert warn(f"{WEB}.phase", spec={"securityContext": {"runAsNonRoot": True, "runAsUser": 5}}) == ""
+
+
+@pytest.mark.parametrize(("policy", "is_decided"), [({}, False), ({"restartPolicy": "Always"}, True)])
+def test_of_the_init_containers_only_a_sidecar_decides_an_eviction_order(warn, policy, is_decided):
+    spec = {"initContainers": [{"name": "first", "image": "nginx", **policy}]}
+    assert bool(warn("orders[0] == ['other', 'web']", spec=spec, stage="eviction")) == is_decided
+    assert bool(warn("steps.b.evicted == ['other', 'web']", spec=spec)) == is_decided
+
+
+def test_an_init_container_can_fill_a_volume_with_a_limit(warn):
+    volumes = [{"name": "data", "emptyDir": {"sizeLimit": "1Mi"}}]
+    spec = {"initContainers": [{"name": "first", "image": "nginx", **MOUNT}], "volumes": volumes}
+    assert "web/first" in warn("'web' in steps.b.evicted", spec=spec)
 
 
 @pytest.mark.parametrize("value", ["restarts", "exit_code", "log_tail"])
