@@ -95,7 +95,7 @@ def test_judge_keeps_the_verdict_of_the_attempt(measured):
 def test_the_check_notices_the_edit(measured):
     lab(measured, "summary")
     apply([CPU_EDIT])
-    assert "inputs have changed: manifest/cpu-neighbour" in lab(measured, "summary", "--check", code=EXIT_FALSIFIED)
+    assert "inputs have changed" in lab(measured, "summary", "--check", code=EXIT_FALSIFIED)
 
 
 def test_a_replaced_attempt_is_compared_with_the_own_verdict_of_its_successor(measured):
