@@ -22,24 +22,25 @@ OTHER_DIFFS = "To compare your results from other kinds of node:"
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DiffText:
-    """``effects`` is a Markdown table, which stands between the ``opening`` and the other lines.
+    """``effects`` is a table with its header first, which stands between the ``opening`` and the other lines.
 
     The last line introduces the ``commands``, if there are any. ``other_diffs`` compare what this diff leaves out.
     """
 
     heading: str
     opening: Sequence[Line]
-    effects: str
+    effects: Sequence[Sequence[str]]
     lines: Sequence[Line]
     commands: Sequence[str]
     other_diffs: Sequence[str] = ()
 
     def format_markdown(self) -> str:
         """Return the whole document."""
+        effects = [[label, *map(protect, values)] for label, *values in self.effects]
         parts = [
             f"## {escape(self.heading)}",
             format_markdown(self.opening),
-            self.effects,
+            table(effects[0], effects[1:]) if effects else "",
             format_markdown(self.lines),
         ]
         if self.commands:
@@ -81,7 +82,7 @@ def write(
     return DiffText(
         heading=printable(_write_heading(diff, entries)),
         opening=[Line(printable(text)) for text in opening],
-        effects="" if is_one_line else _format_effects(diff, effects),
+        effects=[] if is_one_line or not effects else _tabulate_effects(diff, effects),
         lines=lines,
         commands=[printable(command) for command in commands],
     )
@@ -180,18 +181,18 @@ def _describe_effect(diff: Diff, effect: EffectPair) -> str:
     return f"{text} {REFERENCE}" if diff.is_filler((effect.a.is_reference, effect.b.is_reference)) else text
 
 
-def _format_effects(diff: Diff, effects: Sequence[EffectPair]) -> str:
+def _tabulate_effects(diff: Diff, effects: Sequence[EffectPair]) -> list[list[str]]:
     """Return a table of effects that claims declare, with their versions if they have any."""
-    rows = []
+    rows = [["What happens", "Version", diff.a.title, diff.b.title]]
     for effect in effects:
         old = _mark(effect.a.format(), diff.a, effect.a.is_reference)
         new = _mark(effect.b.format(), diff.b, effect.b.is_reference)
         rows.append([effect.label, effect.version, old, new])
-    if any(version for _, version, _, _ in rows):
-        return table(["What happens", "Version", diff.a.title, diff.b.title], rows)
-    return table(["What happens", diff.a.title, diff.b.title], [[label, old, new] for label, _, old, new in rows])
+    if any(effect.version for effect in effects):
+        return rows
+    return [[label, old, new] for label, _, old, new in rows]
 
 
 def _mark(text: str, side: Side, is_reference: bool) -> str:
     """Mark a value of the reference, unless the header of its column does."""
-    return protect(f"{text} {REFERENCE}" if is_reference and not side.is_reference else text)
+    return f"{text} {REFERENCE}" if is_reference and not side.is_reference else text
