@@ -31,7 +31,7 @@ CANNOT_TELL = "cannot tell"
 def reword_effect(claim: Claim, attempt: Reading) -> str:
     """Return what replaces the bundled effect for other pods than the article's, or else an empty string.
 
-    The empty block has not changed a pod's place if the order is that of usage over request, because that ranking does
+    The empty block has not changed a pod's place if the order is that of usage minus request, because that ranking does
     not read the QoS class.
     """
     evictions = attempt.observation

@@ -48,7 +48,7 @@ def rank_by_class(pods: Sequence[RankedPod]) -> Groups:
 
 
 def rank_as_kubelet(pods: Sequence[RankedPod]) -> Groups:
-    """Rank pods that exceed their request first, then by lower priority, then by larger usage over request.
+    """Rank pods that exceed their request first, then by lower priority, then by larger usage minus request.
 
     Follows ``rankMemoryPressure`` (``pkg/kubelet/eviction/helpers.go``). Its sort is unstable, so ties form a group.
     """
@@ -56,7 +56,7 @@ def rank_as_kubelet(pods: Sequence[RankedPod]) -> Groups:
 
 
 def rank_by_priority(pods: Sequence[RankedPod]) -> Groups:
-    """Rank by lower priority, then by larger usage over request."""
+    """Rank by lower priority, then by larger usage minus request."""
     return _group_by(pods, lambda pod: (pod.priority, -pod.above_request_bytes))
 
 
@@ -67,7 +67,7 @@ def rank_by_usage(pods: Sequence[RankedPod]) -> Groups:
 
 MODELS = {
     "class_tiers": Model(title="QoS class", rank=rank_by_class, varies="qos"),
-    "kubelet_source": Model(title="usage over request", rank=rank_as_kubelet, varies="above_request_bytes"),
+    "kubelet_source": Model(title="usage minus request", rank=rank_as_kubelet, varies="above_request_bytes"),
     "priority_first": Model(title="priority first", rank=rank_by_priority, varies="priority"),
     "usage_only": Model(title="usage alone", rank=rank_by_usage, varies="usage_bytes"),
 }
@@ -149,12 +149,12 @@ def check_distance_from_requests(pods: Sequence[RankedPod], tolerance_bytes: int
 
 
 def check_ties(pods: Sequence[RankedPod], tolerance_bytes: int) -> None:
-    """Raise UsageError if two pods are so close in usage over request that either may be ranked first."""
+    """Raise UsageError if two pods are so close in usage minus request that either may be ranked first."""
     for one, other in itertools.combinations(pods, 2):
         distance = abs(one.above_request_bytes - other.above_request_bytes)
         if distance < tolerance_bytes or distance == 0:
             raise UsageError(
-                f"pods {one.name} and {other.name} differ by {format_mib(distance)} in usage over request, within the "
+                f"pods {one.name} and {other.name} differ by {format_mib(distance)} in usage minus request, within the "
                 f"tolerance of {format_mib(tolerance_bytes)}: set their allocations further apart"
             )
 

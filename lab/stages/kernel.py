@@ -13,12 +13,11 @@ from lab.parsers.node import (
     FILES,
     NodeSnapshot,
     ObservedCgroup,
-    ObservedPod,
     compare_with_expected,
     list_mismatches,
 )
 from lab.parsers.turns import parse_turns
-from lab.rules.cgroups import LINEAR, MEMORY_MAX, WEIGHT, milli_cpu_to_shares
+from lab.rules.cgroups import LINEAR, MEMORY_MAX, OOM, WEIGHT, milli_cpu_to_shares
 from lab.stages import qos_class
 from lab.stages.common.collecting import inside, snapshot
 from lab.stages.common.collecting.context import POD_START_S, StageContext
@@ -98,71 +97,64 @@ RECORD = Record[NodeSnapshot](
 
 
 def tables(node: NodeSnapshot, labels: Labels) -> list[Table]:
-    """Return three tables: each pod's cgroup settings, the ``cpu.weight`` of the QoS slices, and the OOM scores."""
-    # If one pod needs the names of its containers, all get them: containers of one name then share their rows.
-    names_containers = any(len(pod.containers) > 1 for pod in node.pods.values())
-    settings = []
+    """Return the cgroup settings in a row for each pod and each container, and what the containers see from inside.
+
+    The details have the ``cpu.weight`` of the QoS slices, and the OOM scores.
+    """
+    of_pods: list[Entry] = []
+    of_containers: list[Entry] = []
+    from_inside = []
     scores = []
     for name, label in label_pods(node.pods, labels):
         pod = node.pods[name]
-        for entry in _iter_settings(pod, names_containers=names_containers):
-            (quantity,) = entry.row
-            settings.append(replace(entry, column=label, subject=TableSubject(name, quantity)))
+        # If the pod is BestEffort despite having requests or limits, highlight what follows from its class.
+        has_wrong_class = qos_class.choose_tone(pod.cgroup_class, pod.listed.spec if pod.listed else None) == "bad"
+        tone: Tone = "bad-if-changed" if has_wrong_class else ""
+        of_pods.append(Entry((label,), format_known(pod.slice), "Slice", tone, subject=TableSubject(name, "slice")))
+        of_pods += _iter_files((label,), name, "pod", pod.cgroup, POD_DEFAULTS, tone)
         for container in pod.containers:
-            owner = f"{label}, container {container.name}" if names_containers else label
+            row = (label, container.name)
+            of_containers += _iter_files(row, name, "container", container.cgroup, CONTAINER_DEFAULTS, tone)
+            adjustments = " or ".join(map(str, sorted(set(container.oom_score_adjs)))) or UNKNOWN
+            of_containers.append(Entry(row, adjustments, OOM, tone, subject=TableSubject(name, OOM)))
             score = format_known(container.oom_score)
-            scores.append(Entry((owner,), score, "oom_score", subject=TableSubject(name, "oom_score")))
+            scores.append(Entry(row, score, "oom_score", subject=TableSubject(name, "oom_score")))
+        for value in POD.list_table_values(pod):
+            text = format_with_unit(value.value, value.unit)
+            from_inside.append(Entry((label, value.quantity), text, subject=TableSubject(name, value.quantity)))
     weights = []
     for name in sorted(node.parents):
         weight = format_file(WEIGHT, node.parents[name])
         weights.append(Entry((name,), weight, WEIGHT, subject=TableSubject("", f"{name} {WEIGHT}")))
     return [
-        Table(("Setting",), settings),
+        Table(("Pod",), of_pods, has_versions_in_rows=True),
+        Table(("Pod", "Container"), of_containers, has_versions_in_rows=True),
+        Table(("Pod", "Seen from inside"), from_inside),
         Table(("Slice",), weights, "details"),
-        Table(("Pod",), scores, "details", caption="`oom_score` also depends on the memory that a process uses"),
+        Table(("Pod", "Container"), scores, "details", "`oom_score` also depends on the memory that a process uses"),
     ]
 
 
-def _iter_settings(pod: ObservedPod, *, names_containers: bool) -> Iterator[Entry]:
-    """Yield a table entry for each cgroup and OOM setting of a pod and its containers.
-
-    If the pod is BestEffort despite having requests or limits, the settings that follow from its class are highlighted.
-    """
-    spec = pod.listed.spec if pod.listed else None
-    has_wrong_class = qos_class.choose_tone(pod.cgroup_class, spec) == "bad"
-    tone: Tone = "bad-if-changed" if has_wrong_class else ""
-    yield Entry(("slice",), format_known(pod.slice), tone=tone)
-    yield from _iter_files("pod", pod.cgroup, POD_DEFAULTS, tone)
-    for container in pod.containers:
-        owner = f"container {container.name}" if names_containers else "container"
-        yield from _iter_files(owner, container.cgroup, CONTAINER_DEFAULTS, tone, independent=COMPARED)
-        adjustments = sorted(set(container.oom_score_adjs))
-        text = " or ".join(map(str, adjustments)) or UNKNOWN
-        row = f"{owner} oom_score_adj" if names_containers else "oom_score_adj"
-        yield Entry((row,), text, tone=tone)
-    for value in POD.list_table_values(pod):
-        yield Entry((value.quantity,), format_with_unit(value.value, value.unit))
-
-
 def _iter_files(
+    row: tuple[str, ...],
+    pod: str,
     owner: str,
     cgroup: ObservedCgroup,
     defaults: Mapping[str, Sequence[str]],
     tone: Tone,
-    independent: Sequence[str] = (),
 ) -> Iterator[Entry]:
-    """Yield a table entry for each file of a cgroup.
+    """Yield a table entry for each file of a cgroup. Its ``owner`` is ``pod`` or ``container``.
 
     * ``defaults``: the default contents of each file, such as ``max`` for ``memory.high``; reports may hide a default
     * ``tone``: the highlighting for the files whose content depends on the QoS class
-    * ``independent``: the files whose content does not depend on that class
     """
     for value in CGROUP.list_values(cgroup, key=owner):
         file = value.label
         is_default = file in defaults and cgroup.files[file] in (None, *defaults[file])
-        file_tone: Tone = tone if file in FILES and file not in independent else ""
+        depends_on_class = file in FILES and (owner == "pod" or file not in COMPARED)
         text = format_with_unit(value.value, value.unit)
-        yield Entry((value.quantity,), text, tone=file_tone, is_default=is_default)
+        subject = TableSubject(pod, value.quantity)
+        yield Entry(row, text, file, tone if depends_on_class else "", is_default, subject=subject)
 
 
 def format_file(file: str, cgroup: ObservedCgroup) -> str:

@@ -33,6 +33,7 @@ from lab.rules.messages import QUOTA_NOT_READY, QUOTA_REFUSAL
 from lab.rules.qos import Behaviour, classify
 from lab.rules.quantities import parse_quantity
 from lab.stages.common.admissions import residents
+from lab.stages.common.admissions.quota_records import Quota
 from lab.stages.common.cluster_state import read_state
 from lab.stages.common.collecting import namespace_setup
 from lab.stages.common.collecting.context import StageContext, poll
@@ -50,6 +51,10 @@ PLAN = "plan.json"
 
 The file is not written if the only quota is the lab's own, which simply refuses every BestEffort pod.
 """
+USAGE_CAPTION = (
+    "The usage counts one pod of each admitted workload, and no further replicas. "
+    "An admitted pod counts against the quotas for all later pods"
+)
 MODES = ("dry_run", "create")
 DECISION = Decision(
     values=values.QUOTA,
@@ -239,6 +244,8 @@ class QuotaAnswers:
 
     pods: Mapping[str, QuotaAdmission]
     quotas: Mapping[str, JSON]
+    usage: Mapping[str, Quota]
+    """Each ResourceQuota after the last pod was submitted. If there are several namespaces, a key is ``shop/pods``."""
 
 
 def parse(raw: Raw) -> QuotaAnswers:
@@ -249,6 +256,7 @@ def parse(raw: Raw) -> QuotaAnswers:
         stored = {item["metadata"]["name"] for item in items}
         before = _parse_quotas(raw["quota.json"])
         after = _parse_quotas(raw["quota-after.json"])
+        usage = _parse_usage(raw["quota-after.json"])
     except (ValueError, KeyError, TypeError, AttributeError) as error:
         raise ParseError("quota answers", str(error)) from error
     if before != after:
@@ -264,7 +272,7 @@ def parse(raw: Raw) -> QuotaAnswers:
             stored=name in stored,
             source=f"answer-{name}-create.json:1",
         )
-    return QuotaAnswers(pods=admissions, quotas=before)
+    return QuotaAnswers(pods=admissions, quotas=before, usage=usage)
 
 
 def _read_plan(raw: Raw) -> JSON:
@@ -280,6 +288,16 @@ def _parse_quotas(text: str) -> dict[str, JSON]:
         if specs.setdefault(metadata["name"], quota["spec"]) != quota["spec"]:
             specs[f"{metadata['namespace']}/{metadata['name']}"] = quota["spec"]
     return specs
+
+
+def _parse_usage(text: str) -> dict[str, Quota]:
+    objects = filter(_is_counted, _list_items(json.loads(text)))
+    by_namespace = group_pairs((obj["metadata"].get("namespace"), Quota.from_object(obj)) for obj in objects)
+    usage = {}
+    for namespace, quotas in by_namespace.items():
+        prefix = f"{namespace}/" if len(by_namespace) > 1 else ""
+        usage |= {prefix + quota.name: quota for quota in quotas}
+    return usage
 
 
 def _parse_pod_name(file: str) -> str:
@@ -335,7 +353,10 @@ RECORD = Record[QuotaAnswers]([Collection("pods", POD, lambda answers: answers.p
 
 
 def tables(answers: QuotaAnswers, labels: Labels) -> list[Table]:
-    """Return a table of whether each pod was admitted. Dry runs are shown if any differs from the real creation."""
+    """Return a table of whether each pod was admitted, and one of the limits and the usage of the user's quotas.
+
+    Dry runs are shown if any differs from the real creation.
+    """
     tones: dict[str, Tone] = {"refused": "bad-if-changed"}
     entries = []
     for name, label in label_pods(answers.pods, labels):
@@ -352,7 +373,11 @@ def tables(answers: QuotaAnswers, labels: Labels) -> list[Table]:
             ),
             Entry((label,), dry, "Dry run", tones.get(dry, ""), is_default=dry == real),
         ]
-    return [Table(("Pod",), entries)]
+    usage = []
+    if answers.quotas != {DEFAULT_QUOTA: DEFAULT_SPEC}:
+        for name, quota in answers.usage.items():
+            usage += [Entry((name, resource), quota.format_usage(resource), "Used of hard") for resource in quota.hard]
+    return [Table(("Pod",), entries), Table(("ResourceQuota", "Resource"), usage, caption=USAGE_CAPTION)]
 
 
 def _format_response(response: Response) -> str:
@@ -360,14 +385,12 @@ def _format_response(response: Response) -> str:
 
 
 def notes(answers: QuotaAnswers, labels: Labels) -> list[str]:
-    """Return notes on which quotas applied, and the API server's reason for each pod that was not admitted."""
+    """Return the API server's reason for each pod that was not admitted, or a note that no quota applied."""
     lines = []
     has_default = answers.quotas.get(DEFAULT_QUOTA) == DEFAULT_SPEC
     is_default_alone = has_default and len(answers.quotas) == 1
     if not answers.quotas:
         lines.append("No ResourceQuota applies to these pods")
-    elif not is_default_alone:
-        lines.append(f"Quotas: {', '.join(answers.quotas)}. An admitted pod counts against them for all later pods")
     for name, label in label_pods(answers.pods, labels):
         response = answers.pods[name].create
         if response.quota == DEFAULT_QUOTA and is_default_alone:

@@ -7,6 +7,7 @@ from typing import NamedTuple
 
 from rich.cells import cell_len
 
+from lab.core.columns import GAP, ColumnSize, fit_columns
 from lab.core.formatting import wrap
 from lab.core.texts import printable
 from labtools.why.diagnosis import LABELS, diagnose, format_mark
@@ -17,7 +18,6 @@ from labtools.why.running import REJECTED_STATE
 
 ERROR = "error"
 _HEADER = ("NAMESPACE", "WORKLOAD", "REPLICAS", "PROBLEM", "CLASS", "REASON", "LOCATION")
-_GAP = 2
 _INDENT = " " * 4
 _SHORTEST_LOCATION = 12
 
@@ -86,11 +86,15 @@ def format_table(rows: Sequence[WorkloadRow], width: int, *, has_files: bool) ->
         # It would be read as the reason for the problem.
         header[header.index("REASON")] = "REASON FOR THE CLASS"
     body = [list(compress(_format_cells(row), is_shown.values())) for row in rows]
-    if _is_class_hidden(header, body, width):
+    sizes = [_measure_usual_width(column) for column in zip(header, *body, strict=True)]
+    if len(fit_columns(sizes, width)) <= header.index("CLASS"):
+        # Long names would push the class off the line, so it becomes the first column.
         order = sorted(range(len(header)), key=lambda index: header[index] != "CLASS")
         header = [header[index] for index in order]
+        sizes = [sizes[index] for index in order]
         body = [[cells[index] for index in order] for cells in body]
-    starts = _place_columns(header, body, width)
+    widths = fit_columns(sizes, width, required=max(header.index("CLASS"), header.index("WORKLOAD")) + 1)
+    starts = list(accumulate((column_width + GAP for column_width in widths[:-1]), initial=0))
     yield from _format_row(header, starts, width, has_location=has_files)
     for cells, (_, summary) in zip(body, rows, strict=True):
         yield from _format_row(cells, starts, width, has_location=has_files)
@@ -98,46 +102,20 @@ def format_table(rows: Sequence[WorkloadRow], width: int, *, has_files: bool) ->
             yield from _wrap(printable(note), width)
 
 
-def _is_class_hidden(header: Sequence[str], body: Sequence[Sequence[str]], width: int) -> bool:
-    """Return whether long names would push the class off the line. It then becomes the first column."""
-    end = header.index("CLASS") + 1
-    return _measure_line(_measure_usual_widths(header, body)[:end]) > width
-
-
-def _measure_usual_widths(header: Sequence[str], body: Sequence[Sequence[str]]) -> list[int]:
+def _measure_usual_width(column: Sequence[str]) -> ColumnSize:
     """In a long table, a few long names shift their own rows instead of widening all."""
-    widths = []
-    for column in zip(header, *body, strict=True):
-        sizes = sorted(map(cell_len, column))
-        ninetieth_percentile = sizes[len(sizes) * 9 // 10]
-        widths.append(max(ninetieth_percentile, len(column[0])))
-    return widths
-
-
-def _place_columns(header: Sequence[str], body: Sequence[Sequence[str]], width: int) -> list[int]:
-    """Return where the columns start that fit on a line. The class and the workload are always among them."""
-    longest = [max(map(cell_len, column)) for column in zip(header, *body, strict=True)]
-    usual = _measure_usual_widths(header, body)
-    required = max(header.index("CLASS"), header.index("WORKLOAD")) + 1
-    count = len(header)
-    while count > required and _measure_line(usual[:count]) > width:
-        count -= 1
-    widths = longest if _measure_line(longest[:count]) <= width else usual
-    steps = [column_width + _GAP for column_width in widths[: count - 1]]
-    return list(accumulate(steps, initial=0))
-
-
-def _measure_line(widths: Sequence[int]) -> int:
-    return sum(widths) + _GAP * (len(widths) - 1)
+    widths = sorted(map(cell_len, column))
+    ninetieth_percentile = widths[len(widths) * 9 // 10]
+    return ColumnSize(least=max(ninetieth_percentile, len(column[0])), most=widths[-1])
 
 
 def _format_row(cells: Sequence[str], starts: Sequence[int], width: int, *, has_location: bool) -> Iterator[str]:
     """Yield the lines of a row. The first cell without a column begins a new line, as does any that does not fit."""
     line = cells[0]
     for index, cell in enumerate(cells[1:], 1):
-        gap = _GAP
+        gap = GAP
         if index < len(starts):
-            gap = max(starts[index] - cell_len(line), _GAP)
+            gap = max(starts[index] - cell_len(line), GAP)
         if has_location and index == len(cells) - 1:
             is_continued = line.startswith(_INDENT)
             cell = _shorten(cell, width - (cell_len(line) + gap if is_continued else len(_INDENT)))

@@ -156,7 +156,7 @@ def test_another_missed_prediction_has_its_value_but_no_headline(readings):
         ("kernel", "loses its CPU weight", "has the settings of the same pod without it"),
         ("quota", "refuses a pod", "admits a pod"),
         ("cpu", "% of the CPU", "as much CPU"),
-        ("eviction", "uses most compared with its request", "uses most compared with its request"),
+        ("eviction", "usage minus request is largest", "usage minus request is largest"),
         ("eviction-priority", "lowest priority", "lowest priority"),
     ],
 )

@@ -117,9 +117,9 @@ def test_tables_show_observed_values_and_notes_show_unexplained_ones():
     observation = observation_of(STAGE, "v1.34.12", raw)
 
     cells = read_tables(kernel, observation)
-    settings = ["pod cpu.weight", "container cpu.weight", "pod cpu.max", "pod memory.max", "oom_score_adj"]
-    assert [cells[name, "ctl-burstable"] for name in settings] == ["17", "17", "0.5 CPU", "512 MiB", "937"]
-    assert [cells[name, "be"] for name in settings] == ["1", "1", "max", "unknown", "1000"]
+    settings = [("cpu.weight",), ("main", "cpu.weight"), ("cpu.max",), ("memory.max",), ("main", "oom_score_adj")]
+    assert [cells["ctl-burstable", *name] for name in settings] == ["17", "17", "0.5 CPU", "512 MiB", "937"]
+    assert [cells["be", *name] for name in settings] == ["1", "1", "max", "unknown", "1000"]
     assert cells["kubepods-burstable.slice", "cpu.weight"] == "12"
     (note,) = kernel.notes(observation, {})
     assert "ctl-burstable pod cpu_weight" in note
@@ -145,10 +145,10 @@ def test_the_remark_on_weights_follows_the_version_of_runc(runc, words):
 def test_a_swap_limit_of_zero_is_news_for_a_pod_but_not_for_a_container():
     raw = load("v1.37.1", STAGE)
     set_file("plr-burstable", "pod", "memory.swap.max", "0")(raw)
-    settings, *_ = kernel.tables(observation_of(STAGE, "v1.37.1", raw), {})
+    of_pods, of_containers, *_ = kernel.tables(observation_of(STAGE, "v1.37.1", raw), {})
 
-    shown = {(*entry.row, entry.column) for entry in settings.entries if not entry.is_default}
-    assert {entry for entry in shown if "swap" in entry[0]} == {("pod memory.swap.max", "plr-burstable")}
+    shown = [entry for entry in (*of_pods.entries, *of_containers.entries) if not entry.is_default]
+    assert [entry.row for entry in shown if entry.column == "memory.swap.max"] == [("plr-burstable",)]
 
 
 # --- mutants ----------------------------------------------------------------------------------------------------------

@@ -3,10 +3,9 @@
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from rich.cells import cell_len
-
 from lab.claims.headlines import is_percentage, join_values
 from lab.claims.language import NOT_MEASURED
+from lab.core.columns import fit_columns, measure_column
 from lab.core.formatting import group_pairs, wrap
 from lab.core.markdown import strip_markup
 from lab.core.model import Cell
@@ -52,14 +51,18 @@ def build_effects_tables(analysis: Analysis, news: News) -> list[TextTable]:
             mark = news.mark(analysis, attempts.get(cell.name))
             values[cell].append(_Value(analysis.word_effect(text, cell, effect.stage), good, mark))
     columns = [_build_column([cell], values) for cell in cells]
-    if len(cells) > MIN_VERSIONS and _measure([stages, labels, *columns]) > WIDTH:
+    unwrapped = [measure_column(column) for column in (stages, labels, *columns)]
+    if len(cells) > MIN_VERSIONS and len(fit_columns(unwrapped, WIDTH)) < len(unwrapped):
         agreeing = group_pairs((tuple(value.generalize() for value in values[cell]), cell) for cell in cells)
         columns = [_build_column(members, values) for members in agreeing.values()]
-    room = WIDTH - _measure([stages]) - MIN_LABEL
+    names = [measure_column(stages), measure_column(labels, wraps_at=MIN_LABEL)]
     tables = []
-    for part in _split(columns, room):
-        header, *rows = map(list, zip(stages, labels, *part, strict=True))
+    while columns:
+        widths = fit_columns([*names, *map(measure_column, columns)], WIDTH, required=len(names) + MIN_VERSIONS)
+        end = len(widths) - len(names)
+        header, *rows = map(list, zip(stages, labels, *columns[:end], strict=True))
         tables.append((header, rows))
+        columns = columns[end:]
     return tables
 
 
@@ -73,17 +76,3 @@ def _build_column(cells: Sequence[Cell], values: dict[Cell, list[_Value]]) -> Co
         text = join_values(value.text for value in row).replace("% to ", " to ")
         column.append(f"{SIGNS[row[0].good]}{text}{max(value.mark for value in row)}")
     return column
-
-
-def _measure(columns: Sequence[Column]) -> int:
-    widths = [max(map(cell_len, "\n".join(column).splitlines())) for column in columns]
-    return sum(widths) + 2 * (len(columns) - 1)
-
-
-def _split(columns: Sequence[Column], width: int) -> list[list[Column]]:
-    parts: list[list[Column]] = [[]]
-    for column in columns:
-        if len(parts[-1]) >= MIN_VERSIONS and _measure([*parts[-1], column]) > width:
-            parts.append([])
-        parts[-1].append(column)
-    return parts

@@ -3,21 +3,16 @@
 from collections.abc import Sequence
 from itertools import product
 
-from rich.cells import cell_len
-
 from lab.claims.language import Claim
 from lab.core.formatting import count, join_with_and
 from lab.core.markdown import strip_markup
 from lab.core.model import Verdict
 from lab.report.analysis import WORST_FIRST, Analysis
 from lab.report.article_claims import has_effect_if_missed
-from lab.report.tables.grids import Grid, split
+from lab.report.tables.grids import TERMINAL, Grid, split
 from lab.report.tables.pivot import build_grids
 from lab.report.versions import join_names, name_exactly
 
-WIDTH = 78
-"""The usable width of a table in an 80-column terminal."""
-MIN_COLUMN = 11
 SAME_CAUSE = "the same cause as above"
 
 TextTable = tuple[list[str], list[list[str]]]
@@ -35,20 +30,10 @@ def build_stage_tables(
     captions = [outdated] if outdated else []
     for grid in grids:
         captions.extend(grid.list_captions())
-        for part in split(grid, _fits_terminal):
+        for part in split(grid, TERMINAL):
             tables.append(_to_plain_text(part))
     distinct_captions = list(dict.fromkeys(captions))
     return tables, distinct_captions
-
-
-def _fits_terminal(grid: Grid) -> bool:
-    header, rows = grid.to_text()
-    width = 0
-    for column in zip(header, *rows, strict=True):
-        words = " ".join(column).split()
-        longest_word = max(cell_len(word) for word in words)
-        width += max(longest_word, MIN_COLUMN) + 2
-    return width <= WIDTH
 
 
 def _to_plain_text(grid: Grid) -> TextTable:

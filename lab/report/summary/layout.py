@@ -34,7 +34,7 @@ from lab.report.summary.effects import build_effects, split_cells
 from lab.report.summary.method import lay_out_method, lay_out_prediction
 from lab.report.summary.runs import describe_newest_run
 from lab.report.tables.evidence import quote_rankings
-from lab.report.tables.grids import Grid, fits_page, split
+from lab.report.tables.grids import Grid, split
 from lab.report.tables.pivot import build_grids
 from lab.report.tables.pods import build_pod_grids
 from lab.report.versions import explain_gates, name_cells, name_exactly
@@ -47,7 +47,8 @@ HOW_TO_READ = Paragraph(
     f"cannot tell, which is never a pass. `{PLACEHOLDER}`: not applicable to that version, or not measured."
 )
 PROMINENT = re.compile(
-    r"^## (?P<title>What to do|What this cannot conclude)\n(?P<text>.*?)(?=^## |\Z)", flags=re.MULTILINE | re.DOTALL
+    r"^## (?P<title>What to do|What further experiments found|What this cannot conclude)\n(?P<text>.*?)(?=^## |\Z)",
+    flags=re.MULTILINE | re.DOTALL,
 )
 """The sections of ``notes.md`` that stand near the top."""
 COLUMNS = "In the tables that follow, a column that names no version applies to every version"
@@ -177,13 +178,14 @@ def _build_claim_tables(analysis: Analysis) -> Iterator[Block]:
         name = f"{titles.get(claim, 'no longer in CLAIM.md')} (`{claim}`)"
         rows.append((name, [labels.get(cell.name, PLACEHOLDER) for cell in analysis.ordered_cells]))
     grid = Grid.from_rows("Claim", [name_exactly(cell) for cell in analysis.ordered_cells], rows)
-    boundary = len(grid.columns if fits_page(grid) else analysis.plain_cells)
+    boundary = len(grid.columns if len(list(split(grid))) == 1 else analysis.plain_cells)
     for columns in (grid.columns[:boundary], grid.columns[boundary:]):
         yield from (TextTable(*part.to_text()) for part in split(replace(grid, columns=columns)) if rows)
 
 
 def _lay_out_evidence(analysis: Analysis, level: int, *, is_first: bool) -> Iterator[Block]:
     yield from lay_out_method(analysis, level)
+    yield from _list([protect(text) for text in remarks.list_substitutions(analysis)], "soft")
     # The evidence begins with the pods of the first stage. Each later stage has those that it adds.
     pods = build_pod_grids(analysis)
     first_pods = []

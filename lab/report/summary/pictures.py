@@ -20,9 +20,9 @@ from lab.core.texts import printable
 from lab.report.analysis import OUTDATED_NOTE, Analysis
 from lab.report.summary.blocks import Effects
 from lab.report.summary.effects import build_effects, list_rows, split_cells
-from lab.report.tables.grids import Grid
+from lab.report.tables.grids import PAGE, Grid, fit_grid, split
 from lab.report.tables.pivot import build_grids
-from lab.report.versions import explain_gates, name_exactly
+from lab.report.versions import explain_gates, join_names, name_exactly
 from lab.results.tables import StageTable
 from lab.stages.common.values.tables import Entry, Tone
 
@@ -63,10 +63,18 @@ REFERENCE_NOTE = "Reference results that come with the lab"
 NOTE_INCHES = 0.25
 LINE_INCHES = 0.22
 ROW_INCHES = 0.34
+TABLE_POINTS = 11
+PICTURE = replace(PAGE, width=116)
+"""The room for a table in the font size ``TABLE_POINTS``."""
+CHARACTER_INCHES = WIDE / 72 / (PICTURE.width + PICTURE.gap)
+LEAST_CHARS = 70
+"""A picture of a narrow table is as wide as this, for its title."""
+PNG_DPI = 133
+"""The widest picture then has less than 1,600 pixels."""
 
 
 def draw(analysis: Analysis, subject: StageTable | Effects, width: int = WIDE, title: str = "") -> Figure:
-    """Draw a table of effects, or the chart of a stage. A stage without a chart gets its first table."""
+    """Draw a table of effects, or the chart of a stage. A stage without a chart gets its main tables."""
     figure = Figure(layout="constrained")
     FigureCanvasAgg(figure)
     axes = figure.add_subplot()
@@ -79,13 +87,15 @@ def draw(analysis: Analysis, subject: StageTable | Effects, width: int = WIDE, t
         figure.supxlabel("\n".join(notes), fontsize="small", color=colour)
     if title:
         figure.suptitle(title, fontweight="bold")
+    gates = explain_gates(analysis.group.cells)
     if isinstance(subject, Effects):
-        size = _draw_table(axes, _to_grid(subject), analysis)
+        size = _draw_tables(axes, [_to_grid(subject)], gates)
     elif analysis.stages[subject.stage].chart:
         size = _draw_chart(axes, subject, analysis, width)
     else:
+        versions = join_names([name_exactly(attempt.cell) for attempt in subject.attempts])
         grids = build_grids(analysis, subject.stage)["main"]
-        size = _draw_table(axes, grids[0] if grids else Grid(index=(), keys=[], columns=[]), analysis)
+        size = _draw_tables(axes, grids, [f"Measured on Kubernetes {versions}", *gates])
     figure.set_size_inches(size[0], size[1] + NOTE_INCHES * len(notes))
     return figure
 
@@ -120,60 +130,72 @@ def _to_grid(effects: Effects) -> Grid:
     return replace(grid, columns=columns)
 
 
-def _draw_table(axes: Axes, grid: Grid, analysis: Analysis) -> tuple[float, float]:
-    """Draw a table with the captions that it has in the summary, and return its size in inches."""
-    width, height = _draw_grid(axes, grid)
-    captions = [strip_markup(caption) for caption in (*grid.list_captions(), *explain_gates(analysis.group.cells))]
-    text = "\n".join(textwrap.fill(printable(caption), int(width * 6)) for caption in captions)
-    axes.set_xlabel(text)
-    return width, height + (LINE_INCHES * _count_lines([text]) if text else 0)
+def _draw_tables(axes: Axes, grids: Sequence[Grid], sentences: Sequence[str]) -> tuple[float, float]:
+    """Draw tables one below the other, split to fit, and then the sentences. Return the size in inches.
 
-
-def _draw_grid(axes: Axes, grid: Grid) -> tuple[float, float]:
-    """Draw a coloured table, and return the size in inches at which its texts fit."""
-    headers = [_wrap_text(column.header) for column in grid.columns]
-    texts = list(headers)
-    names = []
-    middles = []
+    The unit of the axes is one character across, and one line down.
+    """
+    parts = [part for grid in grids for part in split(grid, PICTURE) if any(part.iter_rows())]
+    layouts = [(part, _fit_picture(part)) for part in parts]
+    width = max([LEAST_CHARS, *(sum(widths) + PICTURE.gap * len(widths) for _, widths in layouts)])
     top = 0.0
-    for _, entries in grid.iter_rows():
-        name = _wrap_text(": ".join(entries[0].row), 40)
-        row = [_wrap_text(entry.text) for entry in entries]
-        height = _count_lines([name, *row]) + 0.8
-        middle = top + height / 2
-        for x, entry in enumerate(entries):
-            colour = _TONE_COLOURS[entry.tone]
-            corner = (x + 0.02, top + 0.1)
-            axes.add_patch(Rectangle(corner, 0.96, height - 0.2, facecolor=colour, alpha=0.25, lw=0))
-            axes.text(x + 0.5, middle, row[x], ha="center", va="center")
-        names.append(name)
-        middles.append(middle)
-        texts.extend(row)
-        top += height
-    axes.set(xlim=(0, len(headers) or 1), ylim=(top or 1, 0))
-    axes.set_xticks([x + 0.5 for x in range(len(headers))], headers)
-    axes.set_yticks(middles, names)
-    axes.tick_params(length=0, labeltop=True, labelbottom=False)
-    axes.spines[:].set_visible(False)
-    column_chars = _measure_longest_line(texts) + 2
-    total_chars = _measure_longest_line(names) + column_chars * len(headers)
-    total_lines = top + _count_lines(headers) + 4
-    return max(8.0, 0.12 * total_chars), 0.25 * total_lines
+    for part, widths in layouts:
+        top += _draw_sentences(axes, part.list_captions(), top, width)
+        header, _ = part.to_text()
+        top += _draw_row(axes, header, [], widths, top, weight="bold")
+        for names, entries in part.iter_rows():
+            top += _draw_row(axes, names, entries, widths, top)
+        top += 1
+    top += _draw_sentences(axes, sentences, top, width)
+    axes.set(xlim=(0, width), ylim=(top or 1, 0))
+    axes.set_axis_off()
+    return CHARACTER_INCHES * width, LINE_INCHES * (top + 3)
 
 
-def _wrap_text(text: str, width: int = 16) -> str:
-    lines = [printable(strip_markup(line)) for line in text.split("\n")]
-    return "\n".join(textwrap.fill(line, width, break_long_words=False) for line in lines)
+def _fit_picture(grid: Grid) -> list[int]:
+    """Return the widths of the columns. A picture cannot scroll, so it breaks words that are too long for it."""
+    widths = fit_grid(grid, PICTURE)
+    room = PICTURE.width - PICTURE.gap * (len(widths) - 1)
+    return [max(1, min(width, width * room // sum(widths))) for width in widths]
+
+
+def _draw_sentences(axes: Axes, sentences: Sequence[str], top: float, width: int) -> float:
+    """Draw a paragraph, if there are sentences, and return its height in lines."""
+    if not sentences:
+        return 0
+    text = _wrap_text(f"{'. '.join(sentences)}.", width)
+    axes.text(0, top, text, va="top", size=TABLE_POINTS, color="#555555")
+    return _count_lines([text]) + 0.3
+
+
+def _draw_row(
+    axes: Axes,
+    names: Sequence[str],
+    entries: Sequence[Entry],
+    widths: Sequence[int],
+    top: float,
+    weight: str = "normal",
+) -> float:
+    """Draw the names and the coloured entries of a row, and return its height in lines."""
+    texts = list(map(_wrap_text, [*names, *(entry.text for entry in entries)], widths, strict=True))
+    colours = ["none"] * len(names) + [_TONE_COLOURS[entry.tone] for entry in entries]
+    height = _count_lines(texts) + 0.6
+    left = 0
+    for text, colour, width in zip(texts, colours, widths, strict=True):
+        box = Rectangle((left + 0.2, top + 0.1), width + PICTURE.gap - 0.4, height - 0.2, fc=colour, alpha=0.25, lw=0)
+        axes.add_patch(box)
+        axes.text(left + 1, top + height / 2, text, va="center", size=TABLE_POINTS, weight=weight)
+        left += width + PICTURE.gap
+    return height
+
+
+def _wrap_text(text: str, width: int) -> str:
+    return "\n".join(textwrap.fill(printable(strip_markup(line)), width) for line in text.split("\n"))
 
 
 def _count_lines(texts: Sequence[str]) -> int:
     """Count the lines of the tallest text."""
     return max((text.count("\n") + 1 for text in texts), default=1)
-
-
-def _measure_longest_line(texts: Sequence[str]) -> int:
-    lines = "\n".join(texts).split("\n")
-    return max(len(line) for line in lines)
 
 
 def render_svg(analysis: Analysis, comparison: StageTable, width: int) -> str:
@@ -225,7 +247,7 @@ def render_file(analysis: Analysis, subject: StageTable | Effects, extension: st
     buffer = io.BytesIO()
     with mpl.rc_context(SETTINGS | overrides):  # type: ignore[arg-type]
         figure = draw(analysis, subject, title=title)
-        figure.savefig(buffer, format=extension, dpi=150, facecolor="white", metadata=metadata)
+        figure.savefig(buffer, format=extension, dpi=PNG_DPI, facecolor="white", metadata=metadata)
     style = _build_dark_style().encode()
     return buffer.getvalue().replace(b"</metadata>", b"</metadata>" + style, 1)
 

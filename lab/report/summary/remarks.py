@@ -1,5 +1,6 @@
-"""The lines of a summary about failed claims, the notes of stages, the environment and excluded attempts."""
+"""The lines of a summary about failed claims, notes, substitutions, the environment and excluded attempts."""
 
+from lab.core.formatting import join_with_and
 from lab.core.markdown import protect
 from lab.core.model import Cell, Verdict
 from lab.report.analysis import Analysis
@@ -12,7 +13,7 @@ from lab.results.contrast import get_software
 from lab.results.grid import ResultGrid
 from lab.results.reading import Reading
 from lab.results.tables import StageTable
-from lab.stages.common.admissions import records
+from lab.stages.common.admissions.records import group_substitutions, read_admissions
 
 VERDICT_LABELS = {
     Verdict.HELD: "✅ held",
@@ -95,7 +96,8 @@ def list_notes(
             if with_remarks:
                 notes.extend(stage.remarks(attempt.observation))
             notes.extend(stage.notes(attempt.observation, analysis.labels))
-        notes.extend(records.list_notes(attempt.raw(), analysis.labels, with_substitutions=with_remarks))
+        for name, pod in read_admissions(attempt.raw()).items():
+            notes.extend(f"{analysis.labels.get(name, name)}: {text}" for text in pod.remarks)
         if attempt.problem and with_problems:
             notes.append(f"problem: {attempt.problem}")
         for note in dict.fromkeys(map(_join_lines, notes)):
@@ -107,6 +109,23 @@ def list_notes(
         else:
             lines.append(f"{note} ({name_cells(cells, analysis.group.cells)})")
     return lines
+
+
+def list_substitutions(analysis: Analysis) -> list[str]:
+    """List each change that the lab made to pods once. One that only some stages made names them."""
+    stages: dict[str, set[str]] = {}
+    stages_by_change: dict[str, dict[str, set[str]]] = {}
+    for attempt in analysis.group.attempts:
+        for name, pod in read_admissions(attempt.raw()).items():
+            stages.setdefault(name, set()).add(attempt.stage)
+            for text in pod.substitutions:
+                stages_by_change.setdefault(name, {}).setdefault(text, set()).add(attempt.stage)
+    by_pod: dict[str, list[str]] = {}
+    for name, all_stages in stages.items():
+        texts = by_pod.setdefault(analysis.labels.get(name, name), [])
+        for text, changed in stages_by_change.get(name, {}).items():
+            texts.append(text if changed == all_stages else f"{text} (only in {join_with_and(sorted(changed))})")
+    return [f"{title} {_join_lines(text)}" for title, texts in group_substitutions(by_pod).items() for text in texts]
 
 
 def list_facts(analysis: Analysis) -> list[str]:

@@ -1,22 +1,32 @@
 """Tables of several versions, and how they are split to fit a page."""
 
-import re
+import math
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
-from itertools import chain
 
-from lab.core.formatting import group_pairs
+from lab.core.columns import GAP, fit_columns, measure_column
 from lab.report.analysis import PLACEHOLDER
 from lab.stages.common.values.tables import Entry
 
-PAGE_PX = 830
-"""The width of a Markdown file on GitHub."""
-CHARACTER_PX = 8
-PADDING_PX = 27
 NAME_CHARS = 14
 VALUE_CHARS = 10
 """Row names and values of up to these lengths get room for one line. Longer ones may wrap between words."""
 EVERY_VERSION = "every version"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Medium:
+    """Where a table is shown: its width and the gap between columns in characters, and where a line can break."""
+
+    width: int
+    gap: int
+    breaks: str
+
+
+PAGE = Medium(width=98, gap=3, breaks=r"\s|(?<=\w-)")
+"""A Markdown file on GitHub, which is 830 pixels wide."""
+TERMINAL = Medium(width=78, gap=GAP, breaks=r"\s")
+"""A terminal of 80 columns, without the margin of a table."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -100,88 +110,24 @@ def _blank_repeated_names(key: tuple[str, ...], above: tuple[str, ...]) -> list[
     return names
 
 
-def fits_page(grid: Grid) -> bool:
-    """Estimate whether a browser shows the grid without a scroll bar, and without wrapping short texts."""
+def fit_grid(grid: Grid, medium: Medium) -> list[int]:
+    """Return the widths of the row names, and of as many columns as fit beside them, but at least of one."""
     header, rows = grid.to_text()
-    width = 0
-    for position, title in enumerate(header):
-        texts = [row[position] for row in rows]
-        words = re.split(r"\s|(?<=\w-)", " ".join([title, *texts]))
-        unwrapped = NAME_CHARS if position < len(grid.index) else VALUE_CHARS
-        longest_word = max(len(word) for word in words)
-        longest_text = max((len(text) for text in texts), default=0)
-        characters = max(longest_word, min(longest_text, unwrapped))
-        width += characters * CHARACTER_PX + PADDING_PX
-    return width <= PAGE_PX
+    sizes = []
+    for position, texts in enumerate(zip(header, *rows, strict=True)):
+        wraps_at = NAME_CHARS if position < len(grid.index) else VALUE_CHARS
+        sizes.append(measure_column(texts, wraps_at=wraps_at, breaks=medium.breaks))
+    return fit_columns(sizes, medium.width, required=len(grid.index) + 1, gap=medium.gap)
 
 
-def split(grid: Grid, fits: Callable[[Grid], bool] = fits_page) -> list[Grid]:
-    """Distribute the columns over grids that fit. What differs between versions then comes first.
-
-    A pod and its control get a grid of their own, which leaves room for their headers.
-    """
-    if not grid.columns:
-        return []
-    if fits(grid):
-        return [grid]
-    with_controls = []
-    differing = []
-    common = []
-    for bundle in _bundle_columns(grid):
-        has_control = bundle[0].title != bundle[-1].title
-        if has_control:
-            with_controls += _fill(grid, [bundle], fits)
-        elif bundle[0].versions:
-            differing.append(bundle)
-        else:
-            common.append(bundle)
-    first, *others = with_controls + _fill(grid, differing, fits) + _fill(grid, common, fits)
-    return [first, *(replace(part, caption="") for part in others)]
-
-
-def _bundle_columns(grid: Grid) -> list[list[Column]]:
-    """Return the columns that belong side by side: those of one title, after those of their control.
-
-    The title of a pod extends that of its control, as "Burstable, with resources: {}" extends "Burstable".
-    """
-    bundles: list[list[Column]] = []
-    by_title = group_pairs((column.title, column) for column in grid.columns)
-    for title, columns in by_title.items():
-        if bundles and title.startswith(f"{bundles[-1][-1].title}, with "):
-            bundles[-1] = _name_versions(bundles[-1] + columns, grid.default_versions)
-        else:
-            bundles.append(columns)
-    return bundles
-
-
-def _name_versions(columns: list[Column], default_versions: str) -> list[Column]:
-    """Name the versions of all columns, if any of them names its own."""
-    if not any(column.versions for column in columns):
-        return columns
-    return [replace(column, versions=column.versions or default_versions) for column in columns]
-
-
-def _fill(grid: Grid, wanted: Sequence[list[Column]], fits: Callable[[Grid], bool]) -> list[Grid]:
-    """Fill one grid after the other. The columns of one bundle stay together if they fit."""
-    bundles: list[list[Column]] = []
-    for bundle in wanted:
-        if fits(replace(grid, columns=bundle)):
-            bundles.append(bundle)
-        else:
-            bundles.extend([column] for column in bundle)
-
-    def join(chosen: Sequence[Sequence[Column]]) -> Grid:
-        return replace(grid, columns=list(chain.from_iterable(chosen)))
-
-    parts: list[list[list[Column]]] = []
-    for bundle in bundles:
-        if parts and fits(join([*parts[-1], bundle])):
-            parts[-1].append(bundle)
-        else:
-            parts.append([bundle])
-    # Two grids of similar width read better than a full one and a remainder.
-    if len(parts) > 1:
-        previous, last = parts[-2:]
-        while len(previous) > len(last) + 1 and fits(join([previous[-1], *last])):
-            last.insert(0, previous.pop())
-    return [join(part) for part in parts]
+def split(grid: Grid, medium: Medium = PAGE) -> Iterator[Grid]:
+    """Distribute the columns over grids that fit. The versions of one title stay together, unless they fill a grid."""
+    while grid.columns:
+        end = len(fit_grid(grid, medium)) - len(grid.index)
+        if end < len(grid.columns):
+            # Two grids of similar width read better than a full one and a remainder.
+            end = min(end, math.ceil(len(grid.columns) / 2))
+            titles = [column.title for column in grid.columns]
+            end = titles.index(titles[end]) or end
+        yield replace(grid, columns=grid.columns[:end])
+        grid = replace(grid, columns=grid.columns[end:], caption="")

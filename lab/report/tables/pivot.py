@@ -16,7 +16,7 @@ from lab.report.analysis import Analysis
 from lab.report.published import Points
 from lab.report.reruns import advise_reruns, plan_reruns
 from lab.report.tables import evidence
-from lab.report.tables.grids import EVERY_VERSION, Column, Grid, fits_page
+from lab.report.tables.grids import EVERY_VERSION, Column, Grid, split
 from lab.report.versions import name_cells
 from lab.results.reading import Reading
 from lab.stages.common.values.tables import UNKNOWN, Entry, Section, Table
@@ -115,7 +115,7 @@ def merge_tables(tables: Mapping[Cell, Table], known: Sequence[Cell]) -> Grid:
         grid = replace(grid, default_versions=EVERY_VERSION)
     # A cell with changed feature gates is a control, which gets a column of its own if there are few.
     with_controls = _put_versions_in_columns(grid, entries, known, gates_apart=True)
-    if len(with_controls.columns) <= FEW_COLUMNS and fits_page(with_controls):
+    if len(with_controls.columns) <= FEW_COLUMNS and len(list(split(with_controls))) == 1:
         return with_controls
     return _put_versions_in_columns(grid, entries, known, gates_apart=False)
 

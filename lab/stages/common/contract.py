@@ -136,7 +136,7 @@ class Stage[ObservationT = Any](StagePods):
     CLAIM.md uses, such as ``oom_score_adj``, so that the function can add those values to its usual tables.
     """
     chart: Callable[[Axes, Columns, Labels], None] | None = None
-    """Draws the stage's chart. Without it, the chart shows the first table."""
+    """Draws the stage's chart. Without it, the picture shows the main tables."""
     has_chart_file: bool = True
     """Whether ``summary.md`` shows the chart, from a file beside it. The page and ``--plots`` always have it."""
     format_upgrades: Callable[[ObservationT, Labels], str] = lambda observation, labels: ""

@@ -32,6 +32,7 @@ TIMES_CAPTION = (
 
 def tables(evictions: Evictions, labels: Labels) -> list[Table]:
     """Return the tables of the eviction stage: memory usage and requests, measured and predicted order, and times."""
+    evictions = _sort_by_eviction(evictions)
     pods = _compute_median_pods(evictions.repetitions)
     evictable = [pod for pod in pods if not _is_spared(evictions, pod.name)]
     return [
@@ -42,6 +43,14 @@ def tables(evictions: Evictions, labels: Labels) -> list[Table]:
         _list_times(evictions.repetitions),
         Table.from_diagnostics(_summarize_repetitions(evictions.repetitions)),
     ]
+
+
+def _sort_by_eviction(evictions: Evictions) -> Evictions:
+    """Sort the pods by their position in the first repetition that has an order. Those without one come last."""
+    order = next((entry.order for entry in evictions.repetitions if entry.order), ())
+    positions = {short: position for position, short in enumerate(order)}
+    pods = sorted(evictions.pods.items(), key=lambda pod: positions.get(pod[1], len(order)))
+    return dataclasses.replace(evictions, pods=dict(pods))
 
 
 def _is_spared(evictions: Evictions, pod: str) -> bool:
@@ -68,27 +77,25 @@ def _compare_with_requests(evictions: Evictions, pods: Sequence[RankedPod], labe
     entries = []
     for name, short in evictions.pods.items():
         row = (labels.get(name, name),)
-        entries += _describe_pod(row, name, by_name.get(short))
         positions = _format_positions(evictions, short)
         entries.append(Entry(row, positions, "Evicted as number", subject=TableSubject(name, "evicted as number")))
+        entries += _describe_pod(row, name, by_name.get(short))
     return Table(("Pod",), entries, caption="Usage is the working set before the memory pressure")
 
 
 def _describe_pod(row: tuple[str], name: str, pod: RankedPod | None) -> list[Entry]:
     if pod is None:
-        titles = ("QoS class", "Memory request", "Memory usage", "Usage against request")
+        titles = ("QoS class", "Memory request", "Memory usage", "Usage minus request")
         return [Entry(row, UNKNOWN, title) for title in titles]
     usage = Measurement(value=pod.usage_bytes / MIB, tolerance=USAGE_NOISE_MIB, template="{:.0f}", unit="MiB")
-    direction = "above" if pod.above_request_bytes > 0 else "below"
-    distance_mib = abs(pod.above_request_bytes) / MIB
-    distance = dataclasses.replace(usage, value=distance_mib, unit=f"MiB {direction}")
+    excess = dataclasses.replace(usage, value=round(pod.above_request_bytes / MIB), template="{:+.0f}")
     has_wrong_class = pod.qos == BEST_EFFORT and pod.memory_request_bytes > 0
     return [
         Entry(row, pod.qos, "QoS class", "bad-if-changed" if has_wrong_class else ""),
         Entry(row, str(pod.priority), "Priority", is_default=pod.priority == 0),
         Entry(row, format_mib(pod.memory_request_bytes), "Memory request"),
         Entry.from_measurement(row, usage, "Memory usage", subject=TableSubject(name, "working set")),
-        Entry.from_measurement(row, distance, "Usage against request"),
+        Entry.from_measurement(row, excess, "Usage minus request"),
     ]
 
 

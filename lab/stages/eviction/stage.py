@@ -2,7 +2,7 @@
 
 The *hog*, a process outside all pods, allocates memory until the node is below the eviction threshold. The order and
 the times of the evictions come from the kubelet's log. The order is compared with *ranking models*: candidate rules
-such as "by QoS class" or "by usage over request".
+such as "by QoS class" or "by usage minus request".
 """
 
 import json

@@ -1,6 +1,5 @@
 """Print how much of each ResourceQuota the workloads of `lab try` use, and what that leaves out."""
 
-import math
 from collections.abc import Mapping, Sequence
 
 from lab.core.formatting import group_pairs
@@ -8,7 +7,6 @@ from lab.core.texts import printable
 from lab.manifest.pods import make_pod_name
 from lab.manifest.workloads import Workload
 from lab.results.reading import Reading
-from lab.rules.quantities import parse_quantity
 from lab.stages.common.admissions.quota_records import STUCK, Quota, QuotaNamespace, read_quota_namespaces
 from lab.stages.common.admissions.records import Admission, read_admissions
 from lab.terminal import console
@@ -58,20 +56,9 @@ def _show_quotas(workload: Workload, quota_namespaces: Mapping[str, QuotaNamespa
         console.show(f"\n{printable(title)}", "bold")
         rows = []
         for resource in next(iter(quotas.values())).hard:
-            cells = [_format_usage(quota, resource) for quota in quotas.values()]
+            cells = [quota.format_usage(resource) for quota in quotas.values()]
             rows.append([f"  {printable(resource)}", *cells])
         console.show_table(["used of hard", *quotas], rows)
-
-
-def _format_usage(quota: Quota, resource: str) -> str:
-    hard = quota.hard[resource]
-    if resource not in quota.used:
-        return f"not counted (hard: {hard})"
-    used = quota.used[resource]
-    if parse_quantity(hard) == 0:
-        return f"{used} of {hard}"
-    percent = math.floor(100 * parse_quantity(used) / parse_quantity(hard))
-    return f"{used} of {hard} ({percent} %)"
 
 
 def _show_stuck(by_pod: Mapping[str, Workload], quota_namespaces: Mapping[str, QuotaNamespace]) -> None:

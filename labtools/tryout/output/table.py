@@ -1,14 +1,13 @@
 """The table of `lab try --real-images`, with a row for each container."""
 
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from typing import NamedTuple
 
+from lab.core.columns import GAP, fit_columns, measure_column
 from lab.core.texts import printable
 from labtools.tryout.output import cells
 from labtools.tryout.output.advice import PodAnswer
-
-GAP = "  "
-LEAST_NAME_WIDTH = len("CONTAINER")
 
 
 class TableLine(NamedTuple):
@@ -22,9 +21,8 @@ def format_table(answers: Mapping[str, Mapping[str, PodAnswer]], width: int, mar
     """Lay out the answers, which are by workload and version. ``mark`` follows the headings of timings."""
     header = ["CONTAINER", "OUTCOME", f"READY{mark}", "PEAK/LIMIT", f"CPU/REQ{mark}", "RESTARTS", f"SHUTDOWN{mark}"]
     body = [row for name, by_version in answers.items() for row in _list_rows(name, by_version)]
-    widths = [max(map(len, column)) for column in zip(header, *body, strict=True)]
-    room = width - sum(widths[1:]) - len(GAP) * len(widths[1:])
-    widths[0] = max(LEAST_NAME_WIDTH, min(widths[0], room))
+    names, *others = map(measure_column, zip(header, *body, strict=True))
+    widths = fit_columns([replace(names, least=len(header[0])), *others], width, required=len(header))
     lines = _format_row(header, widths, "bold") if body else []
     for row in body:
         lines += _format_row(row, widths, "")
@@ -59,4 +57,4 @@ def _format_row(texts: Sequence[str], widths: Sequence[int], style: str) -> list
         lines.append(TableLine(name, style))
         name = ""
     padded = [text.ljust(width) for text, width in zip([name, *others], widths, strict=True)]
-    return [*lines, TableLine(GAP.join(padded).rstrip(), style)]
+    return [*lines, TableLine((" " * GAP).join(padded).rstrip(), style)]

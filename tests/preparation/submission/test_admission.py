@@ -14,7 +14,7 @@ from lab.experiment.substitution.table import substitute
 from lab.kubernetes.client.kubectl import Kubectl
 from lab.nodes.host import Completed, finish_command
 from lab.preparation.submission import admission
-from lab.stages.common.admissions.records import format_substitutions, list_notes, read_admissions
+from lab.stages.common.admissions.records import format_substitutions, group_substitutions, read_admissions
 from lab.stages.common.admissions.requests import format_rejection
 from lab.stages.common.collecting.context import SubstitutionError
 from tests.helpers.captures import ROOT, cut, edit_json
@@ -302,17 +302,15 @@ def test_an_accepted_pod_has_both_specs_and_its_rows():
     assert admissions["large-2"].edited is None
 
 
-def test_notes_have_the_warnings_and_group_the_substitutions():
-    patterns = [
-        f"shop: .*warning: {re.escape(DUPLICATE)}",
-        "shop: 2 of 4 .*",
-        ".* all pods: image and command.*",
-        ".* all pods: defaults.*",
-        ".* in gpu-4: placement.*",
-        ".* in gpu-4: devices.*",
-    ]
-    notes = list_notes(RAW, {"web-1": "shop"})
-    assert re.fullmatch("\n".join(patterns), "\n".join(notes))
+def test_the_remarks_have_the_warnings_and_the_substitutions_are_grouped():
+    admissions = read_admissions(RAW)
+    assert re.fullmatch(f".*warning: {re.escape(DUPLICATE)}\n2 of 4 .*", "\n".join(admissions["web-1"].remarks))
+
+    groups = group_substitutions({name: pod.substitutions for name, pod in admissions.items()})
+    assert {title: [re.split(r":| \(", line)[0] for line in lines] for title, lines in groups.items()} == {
+        "Substituted in all pods:": ["image and command", "defaults"],
+        "Substituted in gpu-4:": ["placement", "devices"],
+    }
 
 
 @pytest.mark.parametrize(

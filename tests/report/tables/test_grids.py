@@ -1,6 +1,5 @@
 """The tables of the stages, from the stored results of the article's experiment."""
 
-import dataclasses
 import re
 from dataclasses import replace
 
@@ -13,16 +12,18 @@ from lab.report.ending import tables as terminal
 from lab.report.opening import format_opening
 from lab.report.page import html as page
 from lab.report.summary import markdown as summary
-from lab.report.tables.grids import split
+from lab.report.tables.grids import Column, Grid, split
 from lab.report.tables.pivot import build_grids
 from lab.report.tables.pods import build_pod_grids
 from lab.results.grid import build_grid
 from lab.results.reading import read_all
 from lab.results.tables import group_attempts
+from lab.stages.common.values.tables import Entry
 from tests.conftest import ROOT
 from tests.helpers import bundled_results
 
 AFFECTED = "1.34 to 1.36;\n1.37, fix off"
+AFFECTED_ROW = "1.34 to 1.36; 1.37, fix off"
 EXPERIMENT = read_experiment(ROOT)
 
 
@@ -45,22 +46,19 @@ def columns_of(analysis, stage, section="main"):
 
 
 def list_highlighted(analysis, stage):
-    [grid] = build_grids(analysis, stage)["main"]
-    highlighted = set()
-    for column in grid.columns:
-        for row, entry in column.entries.items():
-            if entry.tone:
-                highlighted.add((column.header, *row))
-    return highlighted
+    columns = [column for grid in build_grids(analysis, stage)["main"] for column in grid.columns]
+    return {(column.header, *row) for column in columns for row, entry in column.entries.items() if entry.tone}
 
 
-def test_versions_with_equal_values_share_a_column(readings):
-    columns = columns_of(find(readings), "kernel")
+def test_versions_with_equal_values_share_a_row(readings):
+    header, rows = build_grids(find(readings), "kernel")["main"][0].to_text()
 
-    assert columns[f"Guaranteed, with resources: {{}}\n{AFFECTED}"]["oom_score_adj"] == "1000"
-    assert columns["Guaranteed, with resources: {}\n1.37"] == columns["Guaranteed"]
-    assert columns["Guaranteed"]["pod cpu.weight"] == "8"
-    assert "pod memory.min" not in columns["Guaranteed"]
+    assert header == ["Pod", "Versions", "Slice", "cpu.weight", "cpu.max", "memory.max"]
+    assert rows[4:7] == [
+        ["Guaranteed", "all", "kubepods", "8", "0.2 CPU", "256 MiB"],
+        ["Guaranteed, with resources: {}", AFFECTED_ROW, "kubepods-besteffort", "1", "max", "max"],
+        ["", "1.37", "kubepods", "8", "0.2 CPU", "256 MiB"],
+    ]
 
 
 def test_a_narrow_table_has_a_column_for_the_gate_leg(readings):
@@ -69,14 +67,15 @@ def test_a_narrow_table_has_a_column_for_the_gate_leg(readings):
     assert headers == [*classes, "spec.resources"]
 
 
-def test_a_wide_table_shows_first_what_differs_between_versions(readings):
-    *differing, common = split(build_grids(find(readings), "kernel")["main"][0])
+@pytest.mark.parametrize(
+    ("titles", "parts"),
+    [("abcdef", ["abcdef"]), ("abcdefgh", ["abcd", "efgh"]), ("abcccdef", ["ab", "cccdef"]), ("a" * 8, ["aaaa"] * 2)],
+)
+def test_a_wide_table_is_split_evenly_but_not_between_the_versions_of_a_title(titles, parts):
+    columns = [Column(title, "", {("web",): Entry(("web",), "BestEffort")}) for title in titles]
+    grid = Grid(index=("Pod",), keys=[("web",)], columns=columns)
 
-    assert len(differing) == 2
-    for part in differing:
-        assert [column.versions for column in part.columns] == ["every version", AFFECTED, "1.37"]
-    assert [column.versions for column in common.columns] == ["", ""]
-    assert common.list_captions() == []
+    assert ["".join(column.title for column in part.columns) for part in split(grid)] == parts
 
 
 def test_the_pods_are_listed_once_with_their_stored_requests_and_limits(readings):
@@ -97,25 +96,25 @@ def test_cpu_shows_the_request_against_the_range_of_the_affected_versions(readin
     assert columns["Received\n1.37"]["with resources: {}"] == "0.621 cores"
 
 
-def test_eviction_shows_usage_against_request_and_leaves_the_predictions_to_the_details(readings):
+def test_eviction_shows_usage_minus_request_and_leaves_the_predictions_to_the_details(readings):
     analysis = find(readings)
     columns = {title: list(column.values()) for title, column in columns_of(analysis, "eviction").items()}
     details = {title: list(column.values()) for title, column in columns_of(analysis, "eviction", "details").items()}
 
     assert columns["Memory request"] == ["0 MiB", *["256 MiB"] * 4]
     assert columns["Memory usage"] == ["51 MiB", "201 MiB", "151 MiB", "101 MiB", "51 MiB"]
-    assert columns["Usage against request"][:2] == ["51 MiB above", "55 MiB below"]
+    assert columns["Usage minus request"][:2] == ["+51 MiB", "-55 MiB"]
     assert not [title for title in columns if "Predicted" in title]
-    assert columns["Evicted as number"] == details["Predicted by usage over request"] == list("12345")
+    assert columns["Evicted as number"] == details["Predicted by usage minus request"] == list("12345")
     assert details[f"Predicted by QoS class\n{AFFECTED}"] == ["1-3", "4", "5", "1-3", "1-3"]
     assert details["Predicted by usage alone"] == ["4-5", "1", "2", "3", "4-5"]
 
 
 def test_only_the_settings_that_the_bug_changed_are_highlighted(readings):
     assert list_highlighted(find(readings), "kernel") == {
-        (f"{pod}, with resources: {{}}\n{AFFECTED}", setting)
+        (setting, f"{pod}, with resources: {{}}", *container, AFFECTED_ROW)
         for pod in ("Burstable", "Guaranteed")
-        for setting in ("slice", "pod cpu.weight", "pod cpu.max", "pod memory.max", "oom_score_adj")
+        for setting, *container in (["Slice"], ["cpu.weight"], ["cpu.max"], ["memory.max"], ["oom_score_adj", "main"])
     }
 
 
@@ -128,25 +127,6 @@ def test_the_pod_without_requests_is_not_highlighted(readings, stage):
 def test_the_page_colours_nothing_on_a_fixed_version(readings):
     fixed = [reading for reading in readings if reading.cell.label == "v1.37.1"]
     assert 'class="bad"' not in page.render([find(fixed)], build_grid(fixed, EXPERIMENT))
-
-
-def test_a_container_has_one_set_of_rows_if_another_pod_has_a_sidecar(readings):
-    reading = next(reading for reading in readings if reading.stage == "kernel")
-    plain = reading.observation.pods["ctl-guaranteed"]
-    app = dataclasses.replace(plain.containers[0], name="app")
-    meshed_containers = (dataclasses.replace(app, oom_score_adjs=(969,)), dataclasses.replace(app, name="proxy"))
-    pods = {
-        "plain": dataclasses.replace(plain, containers=(app,)),
-        "meshed": dataclasses.replace(plain, containers=meshed_containers),
-    }
-    observation = dataclasses.replace(reading.observation, pods=pods)
-    analysis = find([dataclasses.replace(reading, observation=observation)])
-    _, rows = build_grids(analysis, "kernel")["main"][0].to_text()
-
-    assert [row for row in rows if "oom_score_adj" in row[0]] == [
-        ["container app oom_score_adj", "-997", "969"],
-        ["container proxy oom_score_adj", "-", "-997"],
-    ]
 
 
 def test_a_stage_that_some_versions_lack_names_its_versions(readings):
@@ -177,7 +157,7 @@ def test_terminal_tables_are_split_so_that_no_word_breaks(readings):
             words = " ".join(column).split()
             width += max(len(word) for word in words) + 2
         assert width <= 80
-    assert sum(len(header) - 1 for header, _ in tables if header[0] == "Setting") == 8
+    assert [title for header, _ in tables for title in header].count("memory.max") == 2
 
 
 @pytest.mark.matrix
@@ -189,32 +169,6 @@ def test_the_answer_of_any_stage_is_one_sentence_about_the_empty_block(readings,
     )
     assert "resources: {}" in answer
     assert ". " not in answer
-
-
-@pytest.mark.parametrize("versions", [{"v1.34.12"}, {"v1.37.1"}, {"v1.34.12", "v1.37.1"}], ids=sorted)
-@pytest.mark.parametrize("weight", [None, 4], ids=["equal controls", "controls differ"])
-def test_the_kernel_table_has_each_pod_beside_its_control(readings, versions, weight):
-    chosen = [reading for reading in readings if reading.stage == "kernel" and reading.cell.label in versions]
-    [grid] = build_grids(find(chosen), "kernel")["main"]
-    if weight:
-        grid = split_controls(grid, weight)
-    titles = [[column.title for column in part.columns] for part in split(grid)]
-    for control in ("Burstable", "Guaranteed"):
-        [part] = [part for part in titles if control in part]
-        last = len(part) - 1 - part[::-1].index(control)
-        assert part[last + 1] == f"{control}, with resources: {{}}"
-
-
-def split_controls(grid, weight):
-    """Give the controls a second column, as a version with another runc does."""
-    columns = []
-    for column in grid.columns:
-        if column.title in ("Burstable", "Guaranteed"):
-            entries = {key: replace(entry, text=str(weight)) for key, entry in column.entries.items()}
-            columns += [replace(column, versions="1.34", entries=entries), replace(column, versions="1.37")]
-        else:
-            columns.append(column)
-    return replace(grid, columns=columns)
 
 
 @pytest.mark.matrix

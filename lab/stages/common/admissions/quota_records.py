@@ -1,11 +1,13 @@
 """Read what `lab try` stored about ResourceQuotas: their usage, and whether Deployment rollouts fit into them."""
 
 import json
+import math
 from contextlib import suppress
 from dataclasses import dataclass
 
 from lab.core.formatting import count
 from lab.core.model import JSON, Raw
+from lab.rules.quantities import parse_quantity
 from lab.rules.rollout import compute_bounds
 
 QUOTAS_PREFIX = "quotas-"
@@ -37,6 +39,17 @@ class Quota:
         used = {resource: value for resource, value in usage.items() if _is_counted(resource, value)}
         hard = obj.get("spec", {}).get("hard", {})
         return cls(name=obj["metadata"]["name"], hard=dict(hard), used=used)
+
+    def format_usage(self, resource: str) -> str:
+        """Return the usage and the limit of a resource, such as ``1570m of 2 (78 %)``."""
+        hard = self.hard[resource]
+        if resource not in self.used:
+            return f"not counted (hard: {hard})"
+        used = self.used[resource]
+        if parse_quantity(hard) == 0:
+            return f"{used} of {hard}"
+        percent = math.floor(100 * parse_quantity(used) / parse_quantity(hard))
+        return f"{used} of {hard} ({percent} %)"
 
 
 def _is_counted(resource: str, used: str) -> bool:

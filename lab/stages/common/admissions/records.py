@@ -1,7 +1,6 @@
 """Read the stored server-side dry runs of the user's pods, and the lab's changes to those pods (substitutions)."""
 
 import json
-from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
 
@@ -172,33 +171,16 @@ def read_edited_pods(raw: Raw) -> dict[str, EditedPod]:
     return pods
 
 
-def list_notes(raw: Raw, labels: Mapping[str, str], *, with_substitutions: bool = True) -> list[str]:
-    """Return the report's notes on the admission of each pod, such as warnings of the API server.
-
-    With ``with_substitutions``, also return a note on each change that the lab made to a pod, such as a replaced image.
-    """
-    admissions = {labels.get(name, name): pod for name, pod in read_admissions(raw).items()}
-    notes = []
-    for name, pod in admissions.items():
-        notes += [f"{name}: {text}" for text in pod.remarks]
-    if not with_substitutions:
-        return notes
-    substitutions = {name: pod.substitutions for name, pod in admissions.items()}
-    for title, lines in _group_by_title(substitutions).items():
-        notes += [f"{title} {line}" for line in lines]
-    return notes
-
-
 def format_substitutions(by_pod: dict[str, list[str]]) -> list[str]:
     """Return lines that list the lab's changes to pods, indented under titles like ``Substituted in web:``."""
     output = []
-    for title, lines in _group_by_title(by_pod).items():
+    for title, lines in group_substitutions(by_pod).items():
         output.append(title)
         output += [f"  {line}" for line in lines]
     return output
 
 
-def _group_by_title(by_pod: dict[str, list[str]]) -> dict[str, list[str]]:
+def group_substitutions(by_pod: dict[str, list[str]]) -> dict[str, list[str]]:
     """Group the descriptions of the lab's changes by the pods that they apply to.
 
     The keys are titles such as ``Substituted in web, db:`` or ``Substituted in all pods:``.
