@@ -12,7 +12,7 @@ from lab.core.model import NodeError
 _HASHED_NAME = re.compile(r"\|1\|[A-Za-z0-9+/]{27}=\|.+")
 
 
-def trust_known_hosts(client: paramiko.SSHClient, files: Iterable[str | Path]) -> None:
+def trust_known_hosts(client: paramiko.SSHClient, files: Iterable[str]) -> None:
     """Let a client accept only the host keys of these files. A key that is revoked for any host is refused for all."""
     lines = [fields for file in files for fields in _split_lines(file)]
     revoked = [entry.key for entry in _parse(fields[1:] for fields in lines if fields[0] == "@revoked")]
@@ -28,7 +28,7 @@ def trust_known_hosts(client: paramiko.SSHClient, files: Iterable[str | Path]) -
     client.set_missing_host_key_policy(_RejectUnknown(revoked))
 
 
-def _split_lines(file: str | Path) -> list[list[str]]:
+def _split_lines(file: str) -> list[list[str]]:
     try:
         text = Path(file).expanduser().read_text(errors="replace")
     except OSError:

@@ -133,8 +133,7 @@ def _build_client(address: Address) -> paramiko.SSHClient:
     if not address.checks_host_key:
         client.set_missing_host_key_policy(paramiko.AutoAddPolicy())
         return client
-    files = address.other_known_hosts or [address.known_hosts or "~/.ssh/known_hosts"]
-    trust_known_hosts(client, files)
+    trust_known_hosts(client, address.other_known_hosts or [str(address.known_hosts or "~/.ssh/known_hosts")])
     return client
 
 
