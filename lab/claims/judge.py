@@ -119,7 +119,9 @@ def judge(
             if disturbance:
                 verdicts = {language.judge(claim, cell, other).verdict for other in other_views}
                 judgement = _allow_for(disturbance, judgement, verdicts)
-            judgements.append(withhold_verdict(judgement, walk.reads, stand_ins, claimed) if stand_ins else judgement)
+            if stand_ins:
+                judgement = withhold_verdict(judgement, claim, walk.reads, stand_ins, claimed)
+            judgements.append(judgement)
     return Judged(
         observation=observation,
         view=view,

@@ -49,6 +49,13 @@ DISK_THRESHOLDS: Mapping[str, str] = {
 """The kubelet's defaults (``DefaultEvictionHard``). ``mergeDefaultEvictionSettings`` exists only in recent versions."""
 
 
+def advise_disk_thresholds(*, has_article_threshold: bool) -> str:
+    """Return the remedy that gives the kubelet its default disk thresholds, and keeps its threshold of memory."""
+    memory = ARTICLE_THRESHOLD if has_article_threshold else DEFAULT_THRESHOLD
+    pairs = [f'"{signal}" = "{limit}"' for signal, limit in {"memory.available": memory, **DISK_THRESHOLDS}.items()]
+    return f"write evictionHard = {{ {', '.join(pairs)} }} under [kubelet]"
+
+
 class ExtendCluster(Protocol):
     """Starts all default controllers and routes the pods' traffic. Restarts the kubelet if its settings change."""
 

@@ -26,6 +26,7 @@ GENERATED_NAME = "lab/pod-name"
 RANDOM_SUFFIX = "xxxxx"
 SCHEDULED_MINUTE = 29000000
 """A CronJob names its Jobs after the minutes since 1970. A constant keeps the stamp the same in every run."""
+DEFAULT_BACKOFF_LIMIT = 6
 DAEMON_TAINTS = {
     "not-ready": "NoExecute",
     "unreachable": "NoExecute",

@@ -27,6 +27,18 @@ def select_owner(workload: Workload) -> JSON | None:
     return dict(drop_nulls(convert_to_json(owner)))
 
 
+def select_workload_specs(obj: Object) -> dict[str, JSON]:
+    """Return by kind the spec of a built-in workload without its template, and for a CronJob that of its Job too."""
+    if obj["kind"] not in _KINDS or get_group(obj) not in _GROUPS:
+        return {}
+    spec = get_mapping(obj, "spec")
+    fields = {key: value for key, value in spec.items() if key not in ("template", "jobTemplate")}
+    specs = {obj["kind"]: drop_nulls(convert_to_json(fields))}
+    if obj["kind"] == "CronJob":
+        specs |= select_workload_specs({**get_mapping(spec, "jobTemplate"), "kind": "Job"})
+    return specs
+
+
 def is_job(owner: Object | None) -> bool:
     """Return whether the pods of a selected object are meant to end."""
     return owner is not None and owner["kind"] in ("Job", "CronJob")

@@ -31,6 +31,7 @@ STOP_MARKS = ('"Killing container with a grace period"', '"PreStop hook not comp
 _ROUND_START = "synchronize housekeeping"
 STORAGE_CHECK_PATTERN = f"{EVICTION_PREFIX}({_ROUND_START}|no resources are starved|attempting to reclaim)"
 """A round of the eviction manager logs one of the last two after it has evicted no pod for its disk usage."""
+PRESSURE_CONDITIONS = frozenset({"MemoryPressure", "DiskPressure", "PIDPressure"})
 VALUE = r'"(?:[^"\\]|\\.)*"|\[[^]]*\]|[^\s"\[]+'
 KLOG = r"[IWEF]\d{4} [\d:.]+ +\d+ \S+:\d+\] "
 LOGRUS = r'time="[^"]+" level=\w+ msg='
@@ -70,6 +71,12 @@ def find_storage_check_s(log: str, end_s: float) -> float:
     starts = [float(time) for time, message in lines if message == _ROUND_START]
     ends = [float(time) for time, message in lines if message != _ROUND_START and float(time) <= end_s]
     return max((start_s for start_s in starts if start_s < max(ends, default=0)), default=0)
+
+
+def find_pressure_s(log: str) -> dict[str, float]:
+    """Return the last round in which the eviction manager reported each pressure condition."""
+    lines = re.findall(rf"^(\d+\.\d+) .*{EVICTION_PREFIX}node conditions(.*)", log, re.MULTILINE)
+    return {name: float(time) for time, text in lines for name in PRESSURE_CONDITIONS if name in text}
 
 
 def parse_events(text: str, marks: Sequence[str] = MARKS) -> list[EvictionEvent]:

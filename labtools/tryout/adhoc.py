@@ -9,6 +9,7 @@ from lab.experiment.cases import Case
 from lab.experiment.loading import assemble_experiment
 from lab.experiment.model import Experiment
 from lab.experiment.schema import NAMESPACE
+from lab.manifest.autoscalers import count_pods
 from lab.manifest.controllers import list_new_volumes
 from lab.manifest.owners import select_owner
 from lab.manifest.pods import MEASURED, build_pod, make_pod_name, select_metadata
@@ -72,7 +73,7 @@ def _build_pod_case(
         quota_namespace=quota_namespace,
         helm_hook=find_install_hook(workload),
         owner=select_owner(workload),
-        replicas=workload.parallel_pods if is_counted else 0,
+        replicas=count_pods(workload) if is_counted else 0,
         rollout=select_rollout(workload) if is_counted else None,
     )
 

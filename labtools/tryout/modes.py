@@ -12,6 +12,7 @@ from lab.core.model import EXIT_OK, EXIT_UNKNOWN, JSON, Interrupted, UsageError
 from lab.core.texts import printable
 from lab.experiment.model import Experiment
 from lab.experiment.substitution.real_rows import VOLUME_PERIOD
+from lab.manifest.autoscalers import AUTOSCALER
 from lab.manifest.workloads import ACCOUNT, PROGRAM_KINDS, Workload
 from lab.results.reading import Reading
 from lab.stages import by_name
@@ -52,8 +53,8 @@ class Mode(ABC):
     runs_images: ClassVar[bool] = False
     compares: ClassVar[bool] = True
     """Whether it takes several versions."""
-    context_kinds: ClassVar[tuple[str, ...]] = ()
-    """The further kinds of objects that its pods need."""
+    context_kinds: ClassVar[tuple[str, ...]] = (AUTOSCALER,)
+    """The further kinds of objects that its pods need, or that count them."""
     rejection_code: ClassVar[int] = EXIT_OK
     """The exit code for a pod that is invalid."""
 
@@ -140,7 +141,7 @@ class Watch(Mode):
     """``--real-images``: the pods run their own programs."""
 
     runs_images = True
-    context_kinds = (*PROGRAM_KINDS, ACCOUNT)
+    context_kinds = (*PROGRAM_KINDS, ACCOUNT, AUTOSCALER)
     rejection_code = EXIT_UNKNOWN
 
     def select(self, workloads: list[Workload]) -> list[Workload]:

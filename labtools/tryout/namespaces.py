@@ -6,6 +6,7 @@ from dataclasses import dataclass, field, replace
 from lab.core.model import JSON
 from lab.experiment.schema import NAMESPACE
 from lab.experiment.substitution.needs import find_references
+from lab.manifest.autoscalers import AUTOSCALER
 from lab.manifest.workloads import ACCOUNT, CONFIG_KINDS, SERVICE, Object, Workload, get_mapping, get_namespace
 from labtools.pods.scope import cite
 
@@ -100,7 +101,7 @@ def _select_objects(workloads: Sequence[Workload]) -> list[list[Object]]:
     def is_needed(obj: Object) -> bool:
         if obj["kind"] in CONFIG_KINDS:
             return (obj["kind"], get_name(obj)) in used
-        return obj["kind"] not in (*ADMITTING, ACCOUNT)
+        return obj["kind"] not in (*ADMITTING, ACCOUNT, AUTOSCALER)
 
     return [list(filter(is_needed, workload.context)) for workload in workloads]
 

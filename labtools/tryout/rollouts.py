@@ -3,6 +3,7 @@
 from collections.abc import Sequence
 
 from lab.core.model import JSON
+from lab.manifest.autoscalers import count_pods, list_minimums
 from lab.manifest.numbers import convert_to_json
 from lab.manifest.owners import is_job, select_owner
 from lab.manifest.workloads import Workload, drop_nulls, get_controller, get_mapping, is_built_in
@@ -10,11 +11,13 @@ from lab.workload_stages.watch.helm_hooks import find_install_hook
 
 
 def select_rollout(workload: Workload) -> JSON | None:
-    """Return the replicas and strategy of a Deployment as they were written, or None for another workload."""
+    """Return the replicas and strategy of a Deployment, or None for another workload."""
     if not _is_deployment(workload):
         return None
     spec = get_mapping(workload.owner, "spec")
     fields = {key: spec.get(key) for key in ("replicas", "strategy")}
+    if count_pods(workload) > workload.parallel_pods:
+        fields["replicas"] = count_pods(workload)
     return dict(drop_nulls(convert_to_json(fields)))
 
 
@@ -44,6 +47,8 @@ def find_count_caveat(workload: Workload) -> str:
         if settings.get("maxSurge") in (None, 0, "0%"):
             return "counted once, but it has a pod on every node"
         return "counted once; cannot tell whether its surge fits, which depends on the number of nodes"
+    if workload.parallel_pods and list_minimums(workload.kind, workload.name, workload.context):
+        return "counted with at least the minReplicas of its autoscaler; cannot tell how many that adds under load"
     if _is_deployment(workload) and spec.get("replicas") is None:
         return "counted once, as it sets no replicas; cannot tell how many an autoscaler adds"
     has_other_strategy = workload.kind in ("Deployment", "DeploymentConfig") and not _is_deployment(workload)

@@ -22,7 +22,7 @@ def derive_workloads(finder, text, file):
     return [workload for document in source.read() for workload in finder.derive(document, source)]
 
 
-def parse_workloads(text, file):
-    finder = PodFinder()
+def parse_workloads(text, file, extra_kinds=()):
+    finder = PodFinder(extra_kinds=extra_kinds)
     workloads = derive_workloads(finder, text, file)
     return collect_workloads(finder, workloads, file)

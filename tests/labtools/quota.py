@@ -9,6 +9,7 @@ from types import SimpleNamespace
 import yaml
 
 from lab.kubernetes.client.kubectl import Kubectl
+from lab.manifest.autoscalers import AUTOSCALER
 from lab.nodes.host import finish_command
 from labtools.tryout import adhoc
 from tests.helpers.preparation import build_context
@@ -120,7 +121,7 @@ def _read_millicores(pod):
 def submit(server, objects, folder):
     """Return the workloads and the raw output of a stage that creates their pods."""
     quota = {"apiVersion": "v1", "kind": "ResourceQuota", "metadata": {"name": "budget", "namespace": "shop"}}
-    workloads = parse_workloads(yaml.safe_dump_all([quota, *objects]), "shop.yaml")
+    workloads = parse_workloads(yaml.safe_dump_all([quota, *objects]), "shop.yaml", [AUTOSCALER])
     experiment = adhoc.build_experiment(workloads, folder)
     cluster = SimpleNamespace(kubectl=Kubectl(host=server, argv=("kubectl",), kubeconfig="config"))
     raw = {}

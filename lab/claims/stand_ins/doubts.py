@@ -4,7 +4,10 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
 
-from lab.claims.stand_ins import kept_out, namespaces, neighbours, room, webhooks
+from lab.claims.stand_ins import kept_out, neighbours, webhooks
+from lab.claims.stand_ins.controllers import CONTROLLERS
+from lab.claims.stand_ins.demands import list_moments
+from lab.claims.stand_ins.kubelet_settings import SETTINGS
 from lab.claims.stand_ins.sources import trace
 from lab.claims.stand_ins.written import Written
 from lab.core.model import JSON
@@ -65,13 +68,14 @@ class StandIns:
         additions = [
             item for item in self.stage_additions if not (item.is_article_quota and written.asks_for_article_quota)
         ]
-        if self.pods or written.webhooks or (written.has_article_threshold and self.steps):
+        if self.pods or written.webhooks or self.steps:
             additions += webhooks.list_additions(written.webhooks, self._states)
-            additions += room.list_additions(written, self.steps, self._states)
             additions += neighbours.list_additions(self.pods, written, self._states)
-        if written.reusing_steps:
-            additions += namespaces.list_additions(written.reusing_steps, self.steps, self._states)
-        return additions
+            moments = list_moments(written, self.steps, self._states)
+            for entry in dict.fromkeys([*CONTROLLERS.values(), *SETTINGS.values()]):
+                if not isinstance(entry, str):
+                    additions += entry(written, moments)
+        return [addition for addition in additions if addition.pods]
 
     def _list_moments(self, read: Read) -> list[str | None]:
         return [read.step] if read.step else [*self._states] or [None]
@@ -132,6 +136,8 @@ def _list_decided(addition: Addition, source: Read, state: ClusterState | None) 
     if source.declared_as.isdisjoint(addition.decision.values) or 0 < addition.evictions <= source.length:
         return []
     if addition.steps is not None and source.step not in (None, *addition.steps):
+        return []
+    if source.item is not None and source.item == addition.spared_item:
         return []
     pods = [pod for pod in addition.pods if source.may_be_of(pod)]
     if addition.needs_node and state:

@@ -12,7 +12,7 @@ from lab.experiment.model import Experiment
 from lab.experiment.schema import to_tuple
 from lab.experiment.substitution.edited import EditedPod
 from lab.experiment.substitution.pod_state import PodState
-from lab.kubernetes.contract import ARTICLE_THRESHOLD, DEFAULT_THRESHOLD
+from lab.kubernetes.contract import ARTICLE_THRESHOLD, DEFAULT_THRESHOLD, PRESSURE_TRANSITION_S
 from lab.manifest.workloads import get_limits, get_mapping, list_containers
 from lab.rules.quantities import parse_quantity
 from lab.rules.usage import compute_node_usage
@@ -77,6 +77,7 @@ def _follow_steps(steps: Sequence[JSON], everything: ClusterState) -> Iterator[t
     pods: dict[str, PodState] = {}
     seen: set[str] = set()
     has_pressure = False
+    time_s = pressed_s = 0.0
     for step in steps:
         for name in everything.pods.keys() & set(to_tuple(step.get("apply"))):
             pods[name] = replace(everything.pods[name], is_recreated=name in seen)
@@ -86,6 +87,21 @@ def _follow_steps(steps: Sequence[JSON], everything: ClusterState) -> Iterator[t
         for name in deleted:
             pods[name] = replace(pods[name], is_stopping=True, may_linger=not is_awaited, has_ended=is_awaited)
         has_pressure = "press" in step or (has_pressure and "release" not in step)
-        yield str(step["name"]), replace(everything, pods=dict(pods), has_pressure=has_pressure)
+        time_s += _estimate_wait_s(step.get("after")) + _estimate_wait_s(step.get("wait") or step.get("until"))
+        pressed_s = time_s if has_pressure else pressed_s
+        is_reported = has_pressure or (bool(pressed_s) and time_s - pressed_s < PRESSURE_TRANSITION_S)
+        seen_s = {"MemoryPressure": time_s} if is_reported else {}
+        state = replace(everything, pods=dict(pods), has_pressure=has_pressure, time_s=time_s)
+        yield str(step["name"]), replace(state, conditions=frozenset(seen_s), pressure_seen_s=seen_s)
         for name in deleted:
             del pods[name]
+
+
+def _estimate_wait_s(condition: str | None) -> float:
+    """A step that waits for an event is taken to outlast the transition period."""
+    match (condition or "settled").split():
+        case [seconds, "s"] if seconds.isdecimal():
+            return float(seconds)
+        case ["settled"]:
+            return 1.0
+    return PRESSURE_TRANSITION_S

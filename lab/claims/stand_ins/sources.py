@@ -10,6 +10,7 @@ from lab.experiment.schema import to_tuple
 from lab.experiment.substitution import values
 from lab.experiment.substitution.pod_state import DEFAULT_GRACE_PERIOD_S, PodState
 from lab.manifest.workloads import get_mapping
+from lab.parsers.kubelet_log import PRESSURE_CONDITIONS
 from lab.stages.common.cluster_state import ClusterState
 
 _VALUES_BY_STATE = {
@@ -145,6 +146,8 @@ def _trace_action(read: Read, step: JSON, state: ClusterState | None) -> Iterato
         yield Read(owner="pod", name="ready")
     elif read.name == "available_mib":
         yield _SHORTAGE
+    elif read.name == "node":
+        yield from (Read(owner="step", name=name) for name in PRESSURE_CONDITIONS if read.item in (None, name))
     else:
         yield read
 
@@ -171,6 +174,8 @@ def _trace_waits(step: JSON) -> Iterator[Read]:
             yield Read(owner="container", name="started", pod=pod)
         case ["pod", pod, state]:
             yield Read(owner="pod", name=_VALUES_BY_STATE.get(state, "phase"), pod=pod)
+        case ["node", condition, *_]:
+            yield Read(owner="step", name=condition)
         case ["killed", _]:
             yield Read(owner="step", name="killed")
         case ["evicted" | "evicting", _]:

@@ -5,9 +5,12 @@ from collections.abc import Collection, Sequence
 from dataclasses import replace
 from typing import Any
 
+from lab.claims.language import Claim
 from lab.claims.stand_ins.doubts import StandIns
 from lab.claims.stand_ins.wording import explain
+from lab.claims.stand_ins.workloads import FAILED
 from lab.claims.stand_ins.written import Written
+from lab.claims.walk import list_words
 from lab.core.model import Judgement, Raw, Verdict
 from lab.core.reads import Read
 from lab.stages.common.admissions.records import read_edited_pods
@@ -26,7 +29,7 @@ def read_stand_ins(stage: Stage, raw: Raw, observation: Any, written: Written) -
 
 
 def withhold_verdict(
-    judgement: Judgement, possible: Sequence[Read], stand_ins: StandIns, claimed: Collection[str]
+    judgement: Judgement, claim: Claim, possible: Sequence[Read], stand_ins: StandIns, claimed: Collection[str]
 ) -> Judgement:
     """Return UNKNOWN in place of a verdict that has read a value which a stand-in decides.
 
@@ -34,7 +37,11 @@ def withhold_verdict(
     """
     if judgement.verdict is Verdict.UNKNOWN:
         return judgement
-    doubts = stand_ins.find_doubts([*judgement.reads, *_select_counted(possible, judgement.reads)])
+    reads = [*judgement.reads, *_select_counted(possible, judgement.reads)]
+    # That a pod has failed stays a fact after a controller would have replaced it. That it does not run is none.
+    if FAILED in list_words(replace(claim, falsify="False")):
+        reads = [replace(read, item=FAILED) if read.value == "pod.phase" else read for read in reads]
+    doubts = stand_ins.find_doubts(reads)
     if not doubts:
         return judgement
     text = explain(doubts, stand_ins, claimed)

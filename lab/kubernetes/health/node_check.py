@@ -15,6 +15,7 @@ from lab.experiment.model import Experiment
 from lab.experiment.substitution.table import NO_SCHEDULER
 from lab.kubernetes.client.kubectl import Kubectl
 from lab.kubernetes.client.status import Status, read_status
+from lab.kubernetes.contract import advise_disk_thresholds
 from lab.kubernetes.health.component_log import explain_delay, explain_exit, find_last_error, find_refusal
 from lab.nodes import disk, journal
 from lab.nodes.host import Command, Deadline, Host
@@ -57,7 +58,8 @@ class NodeCheck:
         if needs_disk:
             reason = disk.explain_shortage(self._host, STAGE_DISK_MIB)
             if reason:
-                raise NodeFault(f"the node's disk is too full: {reason}")
+                advice = "" if is_fresh else advise_on_full_disk(experiment)
+                raise NodeFault(f"the node's disk is too full: {reason}{advice}")
         try:
             pods = self._kubectl.get("pods", "-A")["items"]
         except (CommandError, WaitTimeout) as error:
@@ -98,6 +100,14 @@ class NodeCheck:
                     cause = explain_delay(_name_component(unit), read_log(self._host, unit))
                     raise WaitTimeout(f"{cause}\n{error}") from error
                 time.sleep(1)
+
+
+def advise_on_full_disk(experiment: Experiment) -> str:
+    """Return the sentence to append to an error if the pods have filled the disk, which a default kubelet prevents."""
+    if "evictionHard" in experiment.kubelet:
+        return ""
+    remedy = advise_disk_thresholds(has_article_threshold=any(step.press for step in experiment.steps))
+    return f". To have the kubelet evict pods first, as a default one does, {remedy}"
 
 
 def start_units(host: Host, command: Command, units: Sequence[str]) -> str:

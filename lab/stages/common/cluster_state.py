@@ -33,7 +33,13 @@ class ClusterState:
     message: str = ""
     """Its reason for that."""
     time_s: float = 0.0
-    """The node's clock, or 0 in a plan and in a stage that does not follow its pods over time."""
+    """The node's clock, an estimate in a plan, or 0 in a stage that does not follow its pods over time."""
+    conditions: frozenset[str] = frozenset()
+    """The conditions of the node that are True."""
+    pressure_seen_s: Mapping[str, float] = field(default_factory=dict)
+    """When the kubelet last reported each pressure condition during this step."""
+    is_short_of_disk: bool = False
+    """Whether the kubelet saw the disk fuller during this step than its default thresholds allow."""
 
 
 States = Mapping[str, ClusterState]

@@ -6,6 +6,9 @@ from dataclasses import replace
 from lab.core.model import JSON, Raw
 from lab.experiment.schema import NODE, to_tuple
 from lab.experiment.substitution.pod_state import DEFAULT_GRACE_PERIOD_S, PodState
+from lab.kubernetes.contract import DISK_THRESHOLDS
+from lab.parsers.kubelet_log import PRESSURE_CONDITIONS, find_pressure_s, parse_events
+from lab.rules.quantities import parse_quantity
 from lab.stages.common.cluster_state import ClusterState, States, read_state
 from lab.workload_stages.pod_history.timeline import Event, Kind, Limit
 from lab.workload_stages.steps.observation import Snapshot, StepResult, StepResults
@@ -37,6 +40,8 @@ def follow_pods(raw: Raw, tables: Sequence[JSON], results: StepResults) -> State
         # A pod can come and go within one step.
         pods = dict.fromkeys(snapshot.gone_pods, PodState(has_ended=True, is_stopping=True)) | pods
         previous = {pod_name: _add_step(pod, pod_name, step, has_pressure) for pod_name, pod in pods.items()}
+        log = raw.get(f"{step.number}-evictions.log", "")
+        conditions = frozenset(condition for condition, status in snapshot.node.conditions.items() if status == "True")
         states[str(name)] = replace(
             state,
             pods=previous,
@@ -44,8 +49,21 @@ def follow_pods(raw: Raw, tables: Sequence[JSON], results: StepResults) -> State
             is_refused=step.answer == "refused",
             message=step.message,
             time_s=snapshot.time_s,
+            conditions=conditions,
+            pressure_seen_s=find_pressure_s(log) | dict.fromkeys(conditions & PRESSURE_CONDITIONS, snapshot.time_s),
+            is_short_of_disk=is_short_of_disk(log),
         )
     return states
+
+
+def is_short_of_disk(log: str) -> bool:
+    """Return whether the kubelet has logged the disk as fuller than its default thresholds allow."""
+    for event in parse_events(log, marks=[f'signal="{signal}"' for signal in DISK_THRESHOLDS]):
+        if "capacity" in event.detail:
+            percent = int(DISK_THRESHOLDS[event.detail["signal"]].removesuffix("%"))
+            if parse_quantity(event.detail["available"]) * 100 < parse_quantity(event.detail["capacity"]) * percent:
+                return True
+    return False
 
 
 def _shows_shortage(snapshot: Snapshot) -> bool:

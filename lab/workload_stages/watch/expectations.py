@@ -4,11 +4,11 @@ import enum
 import math
 from dataclasses import dataclass, replace
 
+from lab.manifest.controllers import DEFAULT_BACKOFF_LIMIT
 from lab.manifest.numbers import read_integer
 from lab.manifest.workloads import SERVICE, Object, Workload, get_mapping, is_built_in, list_mappings
 from lab.workload_stages.watch.helm_hooks import find_install_hook
 
-DEFAULT_BACKOFF_LIMIT = 6
 DEFAULT_PROGRESS_DEADLINE_S = 600
 _POLICIES = ("podFailurePolicy", "successPolicy", "backoffLimitPerIndex", "maxFailedIndexes")
 _NUMBERS = (

@@ -220,8 +220,13 @@ def _read_states(raw: Raw, watched: Watched) -> States:
     """Return the pods at the end of each window. The stage stores no Node, so the whole machine counts as free."""
     facts = parse_node_facts(raw["node-facts.txt"])
     allocatable = {"cpu": facts.cpus, "memory": f"{facts.memory_kib}Ki"}
-    files = [file for file in raw if file.startswith("pods-")]
-    return {file: replace(read_state(raw[file]), allocatable=allocatable) for file in files}
+    ends_s = {(name, pod.created_s): pod.end_s for run in watched.runs for name, pod in run.items()}
+    states = {}
+    for file in (file for file in raw if file.startswith("pods-")):
+        state = read_state(raw[file])
+        end_s = max((ends_s.get((name, pod.created_s), 0.0) for name, pod in state.pods.items()), default=0.0)
+        states[file] = replace(state, allocatable=allocatable, time_s=end_s)
+    return states
 
 
 STAGE: Stage = Stage(

@@ -122,6 +122,6 @@ def test_another_refusal_inherits_nothing(doubt):
 def test_the_grace_period_of_a_victim_decides_how_long_its_preemptor_waits(doubt, value, until, is_decided):
     victim = {"is_preempted": True, "has_ended": True, "is_stopping": True}
 
-    actions = doubt(value, build_deployment("first", cpu="1"), until=until, first=victim, second={})
+    actions = doubt(value, build_deployment("first", cpu="500m"), until=until, first=victim, second={})
 
     assert actions == ({"gives first a grace period of 0"} if is_decided else set())

@@ -168,7 +168,7 @@ def test_every_fault_of_a_real_node_is_named(kubernetes, node_with):
         cluster.check_node(EXPERIMENT)
 
         run("fallocate -l $(( $(df --output=avail /var/lib | tail -1) - 100000 ))K /var/lib/filler")
-        expect_fault("disk is too full")
+        expect_fault(r'disk is too full.*"nodefs.available" = "10%".* under \[kubelet\]')
         run("rm /var/lib/filler; sync")
         cluster.check_node(EXPERIMENT)
 

@@ -58,6 +58,16 @@ def test_an_uncertain_share_of_a_quota_is_named(tmp_path, capsys, workload, cave
     assert caveat in show_quotas([workload], tmp_path, capsys)
 
 
+@pytest.mark.parametrize(("replicas", "minimum", "used"), [(None, 3, "600m"), (4, 3, "800m"), (0, 3, "0m")])
+def test_the_minimum_of_an_autoscaler_counts(tmp_path, capsys, replicas, minimum, used):
+    spec = {"scaleTargetRef": {"kind": "Deployment", "name": "web"}, "minReplicas": minimum, "maxReplicas": 9}
+    metadata = {"name": "web", "namespace": "shop"}
+    autoscaler = {"apiVersion": "autoscaling/v2", "kind": "HorizontalPodAutoscaler", "metadata": metadata, "spec": spec}
+    output = show_quotas([make_workload("web", 200, replicas=replicas), autoscaler], tmp_path, capsys)
+    assert f"limits.cpu {used} of 1200m" in output
+    assert ("minReplicas of its autoscaler" in output) == (replicas != 0)
+
+
 def test_substitutions_take_one_line(capsys, monkeypatch):
     monkeypatch.setattr(substitutions.console, "is_verbose", lambda: False)
     substitutions.show(SUBSTITUTIONS)

@@ -1,0 +1,114 @@
+"""Add up what pods take of a node or a quota, in the order of their arrival."""
+
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
+from fractions import Fraction
+
+from lab.claims.stand_ins.written import Written
+from lab.core.formatting import group_pairs
+from lab.core.model import JSON
+from lab.experiment.schema import to_tuple
+from lab.experiment.substitution import values
+from lab.experiment.substitution.decisions import Decision
+from lab.manifest.workloads import get_mapping
+from lab.rules.usage import Usage
+from lab.stages.common.cluster_state import ClusterState, States
+from lab.stages.common.pod_use import Addition
+
+KEEP_A_CLUSTER = "apply the manifests to a cluster from `lab try --keep`"
+TRY_ALL_REPLICAS = "ask `lab try`, which submits all replicas to the quota"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Demand:
+    """What one pod takes. Demands with the same ``turn`` arrive at once, so that any of them may be the last."""
+
+    name: str
+    turn: tuple[int, ...]
+    usage: Usage
+    replicas: int = 1
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Moment:
+    """The end of a step, or a snapshot of another stage, whose ``step`` is empty."""
+
+    name: str
+    number: int
+    step: JSON
+    state: ClusterState
+    turns: Mapping[str, int]
+    """When each pod or other object last arrived: the number of its step, or its position in another stage."""
+
+    @property
+    def arrivals(self) -> Sequence[str]:
+        """What the step applies or resizes."""
+        return _list_arrivals(self.step)
+
+    def doubt(self, decision: Decision, pods: Iterable[str]) -> Addition:
+        """Return an addition that is limited to this moment."""
+        return Addition(decision=decision, pods=list(pods), steps=[self.name])
+
+    def doubt_admission(self, decision: Decision, pods: Sequence[str]) -> Iterator[Addition]:
+        """Yield the additions for pods that a quota may refuse. That would also refuse the step that applies them."""
+        yield self.doubt(replace(decision, values=values.QUOTA | values.RUNNING), pods)
+        if not self.state.is_refused:
+            applied = [name for name in pods if name in self.arrivals]
+            yield self.doubt(replace(decision, values=values.ANSWER), applied)
+
+
+def list_moments(written: Written, steps: Sequence[JSON], states: States) -> list[Moment]:
+    """Return the moments of a stage in their order."""
+    turns = {} if steps else {name: pod.position for name, pod in written.pods.items()}
+    tables = {step["name"]: step for step in steps}
+    moments = []
+    for number, (name, state) in enumerate(states.items()):
+        step = tables.get(name, {})
+        turns = turns | dict.fromkeys(_list_arrivals(step), number)
+        moments.append(Moment(name=name, number=number, step=step, state=state, turns=turns))
+    return moments
+
+
+def _list_arrivals(step: JSON) -> Sequence[str]:
+    return to_tuple(step.get("apply") or get_mapping(step, "resize").get("pod"))
+
+
+def find_crowded(demands: Sequence[Demand], capacity: Mapping[str, Fraction], *, only_first: bool = False) -> list[str]:
+    """Return the pods of which a replica may not fit, because all demands up to their turn exceed the capacity.
+
+    With ``only_first``, the further replicas of the pod itself do not count.
+    """
+    crowded = []
+    total: Usage = defaultdict(Fraction)
+    for _, batch in sorted(group_pairs((demand.turn, demand) for demand in demands).items()):
+        for demand in batch:
+            for resource, quantity in demand.usage.items():
+                total[resource] += quantity * demand.replicas
+        for demand in batch:
+            further = max(demand.replicas - 1, 0) if only_first else 0
+            used = [resource for resource in capacity if demand.usage.get(resource)]
+            if any(total[resource] - further * demand.usage[resource] > capacity[resource] for resource in used):
+                crowded.append(demand.name)
+    return crowded
+
+
+def select_admitted(demands: Sequence[Demand], hard: Usage) -> list[Demand]:
+    """Return the demands without those that the quota refuses even beside one replica of each earlier one."""
+    admitted = []
+    free = hard
+    for demand in sorted(demands, key=lambda demand: demand.turn):
+        left = subtract(free, [demand.usage])
+        if all(quantity >= 0 for quantity in left.values()):
+            admitted.append(demand)
+            free = left
+    return admitted
+
+
+def subtract(capacity: Usage, usages: Iterable[Usage]) -> Usage:
+    """Return what is left of a capacity, which can be less than nothing."""
+    left = dict(capacity)
+    for usage in usages:
+        for resource in usage.keys() & left.keys():
+            left[resource] -= usage[resource]
+    return left
