@@ -146,7 +146,7 @@ def build_workload(kind, name, namespace, pod_spec):
     if KINDS[kind] == "batch/v1":
         pod_spec["restartPolicy"] = "Never"
     if kind == "CronJob":
-        spec = {"schedule": "0 0 1 1 *", "suspend": True, "jobTemplate": {"spec": spec}}
+        spec = {"schedule": "0 0 29 2 *", "jobTemplate": {"spec": spec}}
     if kind == "Pod":
         spec = pod_spec
     return build_object(KINDS[kind], kind, name, namespace, spec=spec)

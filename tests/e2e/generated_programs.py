@@ -30,6 +30,16 @@ class Trait:
     build_objects: Callable = lambda name: []
     needs_lab_image: bool = False
     """Whether the lab refuses to run real images beside it."""
+    is_controlled: bool = False
+    """Whether the trait is about what its controller does."""
+    fields: dict = field(default_factory=dict)
+    """Those of the workload's own spec."""
+    job_fields: dict = field(default_factory=dict)
+    pods: int = 1
+    """How many pods a plain cluster has of each replica, at least. They include those that it has replaced."""
+    first_state: str = ""
+    """The state that it must reach before the next workload is created."""
+    is_relabelled: bool = False
 
 
 def run(script):
@@ -109,14 +119,17 @@ class Application:
 def build_with_trait(name, trait, kind):
     container = {"name": "app", "image": IMAGE, "resources": SMALL, **run(SLEEP), **trait.container}
     workload = build_workload(trait.kind or kind, name, None, {"containers": [container], **trait.spec})
-    get_pod_spec(workload)["terminationGracePeriodSeconds"] = 1
+    get_pod_spec(workload).update(trait.spec, terminationGracePeriodSeconds=1)
     if trait.replicas != 1:
         workload["spec"]["replicas"] = trait.replicas
+    workload["spec"] |= trait.fields
+    if trait.job_fields:
+        workload["spec"]["jobTemplate"]["spec"] |= trait.job_fields
     return workload
 
 
-def generate(seed, count):
-    """Each two applications in a row have all traits. The first always has a program that fails."""
+def generate(seed, count, of_first):
+    """Each two applications in a row have all traits. The first always has a program that fails, and ``of_first``."""
     rng = random.Random(seed)
     kinds = deal(rng, ["Pod", "Deployment", "StatefulSet"])
     applications = []
@@ -124,6 +137,8 @@ def generate(seed, count):
         if number % 2 == 0:
             shuffled = ["crashing", *rng.sample(sorted(TRAITS.keys() - {"crashing"}), len(TRAITS) - 1)]
         traits = {f"a{number}-{name}": TRAITS[name] for name in shuffled[number % 2 :: 2]}
+        if number == 0:
+            traits |= {f"a0-{name}": trait for name, trait in of_first.items()}
         workloads = {name: build_with_trait(name, trait, next(kinds)) for name, trait in traits.items()}
         applications.append(Application(f"a{number}", traits, workloads))
     return applications

@@ -11,10 +11,11 @@ from collections import Counter
 import pytest
 import yaml
 
+from lab.claims.stand_ins.workload_fields import FIELDS
 from lab.core.model import UsageError, Verdict
 from lab.experiment.loading import read_experiment
 from lab.runner.validation import validate_settings
-from tests.e2e import generated_programs, generated_releases
+from tests.e2e import generated_controllers, generated_programs, generated_releases
 from tests.e2e.generated_folders import KINDS, get_name, get_pod_spec
 from tests.e2e.generated_releases import DESCRIBE_POD
 from tests.e2e.generated_steps import ENDING, KUBELET, TARGET_MIB, VICTIM_MIB, generate
@@ -27,7 +28,8 @@ pytestmark = [pytest.mark.scenario, pytest.mark.ci]
 
 FOLDERS = generate(SEED, 5)
 RELEASES = generated_releases.generate(SEED, 6)
-APPLICATIONS = generated_programs.generate(SEED, 4)
+APPLICATIONS = generated_programs.generate(SEED, 4, generated_controllers.QUICK)
+CONTROLLED = generated_controllers.generate(SEED)
 IN_CI = [APPLICATIONS[0]]
 PLAN = build_plan("steps")
 CAUSE = re.compile(r'violates PodSecurity "\w+|ValidatingAdmissionPolicy|Insufficient \w+')
@@ -107,9 +109,13 @@ def write_release(path, release, answers):
     return write_folder(path, release.namespace, settings, objects, texts), claims
 
 
-def list_value_claims(name, replicas):
+def list_value_claims(name, trait, replicas):
     """Return by ID the expressions that hold for all replicas. Where these differ, the ID ends with `-varies`."""
-    claims = {f"{name}-answer": f"steps['{name}'].answer == '{'accepted' if replicas else 'refused'}'"}
+    claims = {f"{name}-answer": f"steps['{name}'].answer == '{'refused' if trait.state == 'refused' else 'accepted'}'"}
+    if trait.is_controlled:
+        # Which of two pods exists has no answer if one has replaced the other.
+        identifier = f"{name}-exists-varies" if trait.pods > 1 else f"{name}-exists"
+        claims[identifier] = f"('{name}' in steps.look.pods) == {bool(replicas)}"
     for number, key in enumerate(dict.fromkeys(key for values in replicas for key in values)):
         first, *others = dict.fromkeys(values[key] for values in replicas if key in values)
         identifier = f"{name}-{number}-varies" if others else f"{name}-{number}"
@@ -117,18 +123,30 @@ def list_value_claims(name, replicas):
     return claims
 
 
-def write_application(path, application, values, *, real_images):
+def list_trait_steps(name, trait):
+    until = {"ready": f"pod {name} Running", "finished": f"pod {name} Succeeded"}.get(trait.first_state, "0 s")
+    yield f'{{ name = "{name}", apply = ["{name}"], until = "{until}" }}'
+    if trait.is_relabelled:
+        patch = f'{{ pod = "{name}", body = {{ metadata.labels.app = "other" }} }}'
+        yield f'{{ name = "{name}-label", patch = {patch}, until = "0 s" }}'
+
+
+def write_application(path, application, values, *, real_images, has_loads=False):
     """Return the folder and its expressions. Each workload has a step of its own, which tells whether it is refused."""
-    names = [name for name, trait in application.traits.items() if not (real_images and trait.needs_lab_image)]
-    steps = [f'{{ name = "{name}", apply = ["{name}"], until = "0 s" }}' for name in names]
-    for name in names:
-        state = {"restarted": "restarted", "finished": "Succeeded"}.get(application.traits[name].state)
+    traits = {name: trait for name, trait in application.traits.items() if not (real_images and trait.needs_lab_image)}
+    steps = [step for name, trait in traits.items() for step in list_trait_steps(name, trait)]
+    for name, trait in traits.items():
+        state = {"restarted": "restarted", "finished": "Succeeded", "failed": "Failed"}.get(trait.state)
         if state and real_images:
             steps.append(f'{{ name = "{name}-state", wait = "pod {name} {state}" }}')
     steps.append('{ name = "look", wait = "15 s" }')
     settings = f"node.real_images = {json.dumps(real_images)}\nsteps = [{', '.join(steps)}]\n"
-    claims = {key: text for name in names for key, text in list_value_claims(name, values[name]).items()}
-    objects = application.list_objects(names) + [application.workloads[name] for name in names]
+    claims = {}
+    for name, trait in traits.items():
+        claims |= list_value_claims(name, trait, values[name])
+        if has_loads:
+            settings += f"cases.{name}.{'lives_s = 1' if trait.state == 'finished' else 'busy = 0'}\n"
+    objects = application.list_objects(traits) + [application.workloads[name] for name in traits]
     texts = [format_claim(name, "steps", text) for name, text in claims.items()]
     return write_folder(path, None, settings, objects, texts), claims
 
@@ -137,6 +155,23 @@ def compare_verdict(identifier, judgement):
     if judgement.verdict is Verdict.UNKNOWN:
         return "undecided"
     return "equal" if judgement.verdict is Verdict.HELD and not identifier.endswith("-varies") else "different"
+
+
+def count_results(cluster, load_lab, path, claims):
+    """Return how many verdicts are equal to the plain cluster's, and how many are undecided. None may differ."""
+    lab = load_lab(read_experiment(path))
+    validate_settings(PLAN, lab)
+    judgements = measure(PLAN, lab, cluster)
+    results = Counter()
+    faults = []
+    for identifier, expression in claims.items():
+        result = compare_verdict(identifier, judgements[identifier])
+        results[result] += 1
+        print(f"{path.name}: {result}: {expression}: {judgements[identifier].reason}")
+        if result == "different":
+            faults.append(f"{expression}: {judgements[identifier].reason}")
+    assert not faults, "\n".join([f"LAB_TEST_SEED={SEED}: {path}", *faults])
+    return results
 
 
 def list_cases(folders):
@@ -200,24 +235,32 @@ def test_two_releases_reach_every_kind_with_and_without_the_key():
 @pytest.mark.parametrize("application", list_cases(APPLICATIONS))
 def test_each_value_is_that_of_a_plain_cluster_or_decides_no_verdict(cluster, load_lab, application, tmp_path):
     values = collect_values(cluster, application)
-    results = Counter()
-    faults = []
-    for real_images in (False, True):
-        path, claims = write_application(tmp_path / str(real_images), application, values, real_images=real_images)
-        lab = load_lab(read_experiment(path))
-        validate_settings(PLAN, lab)
-        judgements = measure(PLAN, lab, cluster)
-        for identifier, expression in claims.items():
-            result = compare_verdict(identifier, judgements[identifier])
-            results[real_images, result] += 1
-            print(f"{real_images=}: {result}: {expression}: {judgements[identifier].reason}")
-            if result == "different":
-                faults.append(f"{real_images=}: {expression}: {judgements[identifier].reason}")
 
-    assert not faults, "\n".join([f"LAB_TEST_SEED={SEED}: {tmp_path}", *faults])
+    replaced, real = (
+        count_results(cluster, load_lab, *write_application(tmp_path / name, application, values, real_images=is_real))
+        for name, is_real in (("replaced", False), ("real", True))
+    )
+
     # A lab that knew nothing would differ in nothing either.
-    assert results[True, "equal"] > 2 * results[True, "undecided"], results
-    assert results[True, "equal"] + results[False, "equal"] > results.total() / 2, results
+    assert real["equal"] > 2 * real["undecided"], real
+    assert real["equal"] + replaced["equal"] > (real + replaced).total() / 2, (real, replaced)
+
+
+@pytest.mark.parametrize("application", list_cases(CONTROLLED))
+def test_each_value_is_that_under_the_controllers_or_decides_no_verdict(cluster, load_lab, application, tmp_path):
+    values = collect_values(cluster, application)
+    is_scene = any(trait.first_state and not trait.is_relabelled for trait in application.traits.values())
+    path, claims = write_application(tmp_path, application, values, real_images=not is_scene, has_loads=is_scene)
+
+    results = count_results(cluster, load_lab, path, claims)
+
+    assert results["equal"] > results["undecided"] > 0, results
+
+
+def test_the_generator_sets_every_field_that_has_a_rule_and_needs_no_gate():
+    with_rule = {field for fields in FIELDS.values() for field, entry in fields.items() if not isinstance(entry, str)}
+    workloads = [workload for application in CONTROLLED for workload in application.workloads.values()]
+    assert with_rule - {"scheduling"} <= {field for workload in workloads for field in workload["spec"]}
 
 
 @pytest.mark.parametrize("folder", list_cases(FOLDERS))
