@@ -5,6 +5,7 @@ import os
 import shlex
 from dataclasses import replace
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
@@ -82,9 +83,10 @@ def test_the_cause_of_a_failed_stage_is_printed_once_for_all_its_claims(experime
 
 
 def test_a_quick_run_prints_the_notes_of_its_stages(experiment, node, capfd, monkeypatch):
-    monkeypatch.setattr("lab.stages.common.admissions.records.list_notes", lambda *_, **__: ["a note of the stage"])
+    admissions = {"web": SimpleNamespace(remarks=["a note of the stage"], substitutions=[])}
+    monkeypatch.setattr("lab.report.summary.remarks.read_admissions", lambda raw: admissions)
     assert main([*RUN, "--quick"]) == EXIT_OK
-    assert "- a note of the stage" in capfd.readouterr().out
+    assert "- web: a note of the stage" in capfd.readouterr().out
 
 
 @pytest.mark.matrix
