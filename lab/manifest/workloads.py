@@ -13,8 +13,9 @@ Object = Mapping[str, Any]
 NAMESPACED_KINDS = ("LimitRange", "ResourceQuota")
 CONFIG_KINDS = ("ConfigMap", "Secret")
 SERVICE = "Service"
-PROGRAM_KINDS = (*CONFIG_KINDS, SERVICE)
-"""The objects that matter only to a pod's own program, which finds them by name in its namespace."""
+NETWORK_POLICY = "NetworkPolicy"
+PROGRAM_KINDS = (*CONFIG_KINDS, SERVICE, NETWORK_POLICY)
+"""The objects of a pod's namespace that matter only to its own program."""
 ACCOUNT = "ServiceAccount"
 CLUSTER_KINDS = ("RuntimeClass", "PriorityClass")
 _BUILT_IN_GROUPS = ("", "apps", "batch", "extensions", "apps.openshift.io")

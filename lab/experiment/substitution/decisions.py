@@ -160,15 +160,15 @@ def _may_lack_write_access(pod: EditedPod) -> bool:
     return "fsGroup" not in context and bool(context.get("runAsUser") or context.get("runAsNonRoot"))
 
 
-def _limits_ephemeral_storage(pod: EditedPod) -> bool:
-    """An emptyDir counts against that limit, and a persistent volume does not."""
+def limits_ephemeral_storage(pod: EditedPod) -> bool:
+    """Return whether a container has that limit. An emptyDir counts against it, and a persistent volume does not."""
     return pod.sets("resources", "limits", "ephemeral-storage")
 
 
 def _limits_disk(pod: EditedPod) -> bool:
     """The kubelet evicts a pod for files above such a limit, also after their writer has exited."""
     volumes = list_mappings(pod.original, "volumes")
-    return _limits_ephemeral_storage(pod) or any("sizeLimit" in get_mapping(volume, "emptyDir") for volume in volumes)
+    return limits_ephemeral_storage(pod) or any("sizeLimit" in get_mapping(volume, "emptyDir") for volume in volumes)
 
 
 def _decide_runtime(action: str, applies: Condition) -> tuple[Decision, ...]:
@@ -379,7 +379,7 @@ def _replace_volumes(action: str) -> tuple[Decision, ...]:
             values=COMMAND, action=action, remedy=ONLY_A_CLUSTER, applies=lambda pod: pod.state.has_failed_command
         ),
         Decision(
-            values=OUTCOME | {"step.evicted"}, action=action, remedy=ONLY_A_CLUSTER, applies=_limits_ephemeral_storage
+            values=OUTCOME | {"step.evicted"}, action=action, remedy=ONLY_A_CLUSTER, applies=limits_ephemeral_storage
         ),
         Decision(
             values=OUTCOME | COMMAND,

@@ -129,7 +129,7 @@ _UP_TO_THE_PROGRAM = (
     Cause.STILL_STARTING,
     Cause.UNFINISHED,
 )
-"""What can follow when a program does not find its peers. An OOM kill or a missing command cannot."""
+"""What can follow when a program does not find what it needs. An OOM kill or a missing command cannot."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -237,10 +237,13 @@ def _may_need_peers(pod: WatchedPod, assessment: Assessment) -> bool:
     """
     peers = assessment.expectations.peers
     is_alone_in_a_cluster = peers is Peers.ORDERED and pod.find_first_s(Kind.READY) is None
-    if peers is Peers.NONE or is_alone_in_a_cluster or not assessment.indications:
-        return False
+    return peers is not Peers.NONE and not is_alone_in_a_cluster and is_up_to_the_program(pod, assessment)
+
+
+def is_up_to_the_program(pod: WatchedPod, assessment: Assessment) -> bool:
+    """Return whether a program that does not find something, such as a peer or its data, explains all that is wrong."""
     names = [indication.container for indication in assessment.indications if indication.container]
-    if any(has_definite_failure(pod.containers[name].events) for name in names):
+    if not assessment.indications or any(has_definite_failure(pod.containers[name].events) for name in names):
         return False
     return all(indication.cause in _UP_TO_THE_PROGRAM for indication in assessment.indications)
 

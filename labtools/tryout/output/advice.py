@@ -22,6 +22,7 @@ from lab.workload_stages.watch.wording import describe_outcome
 from labtools.tryout.extension import LIMIT_S
 from labtools.tryout.output import logs, shutdown
 from labtools.tryout.rounds import Round
+from labtools.tryout.stand_ins import StandIn
 from labtools.why.live import HEAVY_THROTTLING, MIN_PERIODS
 
 DURATION_STEP_S = 10
@@ -39,12 +40,16 @@ _REMEDIES = {
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class PodAnswer:
-    """The outcome of a workload's pod on one version. ``caveats`` are clauses about its memory and CPU."""
+    """The outcome of a workload's pod on one version. ``caveats`` are clauses about its memory and CPU.
+
+    ``assessment`` is what was seen. If ``stand_ins`` can have decided that, the lab cannot tell the outcome.
+    """
 
     watch: Round
     name: str
     assessment: Assessment
     caveats: Sequence[str]
+    stand_ins: Sequence[StandIn] = ()
 
     @classmethod
     def from_round(cls, watch: Round, name: str, expected: Expectations) -> PodAnswer:
@@ -59,6 +64,11 @@ class PodAnswer:
         return self.watch.pods[self.name]
 
     @property
+    def conclusion(self) -> Assessment:
+        """What holds for a cluster."""
+        return Assessment() if self.stand_ins else self.assessment
+
+    @property
     def is_qualified(self) -> bool:
         """Whether there is more to say than its outcome."""
         remarks = (self.assessment.reservations, self.caveats, shutdown.list_problems(self.pod), self.pod.starvation)
@@ -67,15 +77,15 @@ class PodAnswer:
 
 def choose_style(answers: Sequence[PodAnswer]) -> str:
     """Return the colour of a workload's line, given its answer on each version."""
-    if any(answer.assessment.outcome < Outcome.UNKNOWN for answer in answers):
+    if any(answer.conclusion.outcome < Outcome.UNKNOWN for answer in answers):
         return "bold red"
-    is_clear = all(answer.assessment.is_good and not answer.is_qualified for answer in answers)
+    is_clear = all(answer.conclusion.is_good and not answer.is_qualified for answer in answers)
     return "green" if is_clear else "yellow"
 
 
 def rank(answers: Sequence[PodAnswer]) -> tuple[Outcome, bool]:
     """Return a sort key that puts bad news first, and otherwise keeps the order of the input."""
-    outcome = min(Outcome.READY, *(answer.assessment.outcome for answer in answers))
+    outcome = min(Outcome.READY, *(answer.conclusion.outcome for answer in answers))
     return outcome, not any(answer.is_qualified for answer in answers)
 
 
@@ -120,10 +130,12 @@ def describe_answer(answer: PodAnswer) -> str:
     text = describe_outcome(answer.pod, assessment).rstrip(". ")
     if assessment.expectations.is_hook and answer.pod.has_trouble and _has_started_early(answer.pod, answer.watch):
         text += ", but it started before all other pods were ready"
-    if not answer.caveats:
-        return text
-    joint = "but" if assessment.is_plain else "and"
-    return f"{text}, {joint} {'; '.join(answer.caveats)}"
+    if answer.caveats:
+        joint = "but" if assessment.is_plain else "and"
+        text += f", {joint} {'; '.join(answer.caveats)}"
+    if answer.stand_ins:
+        return f"cannot tell, because {', and '.join(item.cause for item in answer.stand_ins)}. Seen: {text}"
+    return text
 
 
 def _iter_memory_caveats(watch: Round, pod: str, assessment: Assessment) -> Iterator[str]:
@@ -169,6 +181,7 @@ def _has_started_early(hook: WatchedPod, watch: Round) -> bool:
 
 
 def _iter_advice(answer: PodAnswer) -> Iterator[str]:
+    yield from (stand_in.remedy for stand_in in answer.stand_ins)
     indications = (*answer.assessment.indications, *answer.assessment.reservations)
     for indication in indications:
         if indication.starvation:

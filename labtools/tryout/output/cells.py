@@ -92,6 +92,8 @@ def build_row(watch: Round, pod_name: str, name: str, assessment: Assessment) ->
 
 
 def _choose_label(pod: WatchedPod, name: str, assessment: Assessment) -> str:
+    if assessment.outcome is Outcome.UNKNOWN and not assessment.indications:
+        return "cannot tell"
     container = pod.containers[name]
     for indication in assessment.indications:
         if indication.container == name:

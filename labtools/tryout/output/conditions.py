@@ -1,6 +1,6 @@
 """The notes of `lab try --real-images` on what the lab changed, and on the node."""
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import replace
 
 from lab.core.formatting import count, format_gib, group_pairs
@@ -24,8 +24,8 @@ def get_watched(reading: Reading) -> Watched:
     return reading.observation
 
 
-def list_remarks(workload: Workload, admission: Admission | None) -> list[str]:
-    """Return what the API server said about an accepted pod, and the substitutions that decide its outcome."""
+def list_remarks(workload: Workload, admission: Admission | None, named_rows: Collection[str] = ()) -> list[str]:
+    """Return what the API server said about an accepted pod, and the substitutions that its outcome does not name."""
     if admission is None or not admission.qos:
         return []
     remarks = []
@@ -34,7 +34,7 @@ def list_remarks(workload: Workload, admission: Admission | None) -> list[str]:
         remarks.append(f"a Helm {hook} hook: it starts {turn}, and has to complete; the lab does not retry it")
     if workload.kind != "Pod" and not select_owner(workload):
         remarks.append(f"the API server judged only its pod, and not the {workload.kind} itself")
-    deciding = substitutions.list_deciding(workload, admission, substitutions.WATCHED_VALUES)
+    deciding = substitutions.list_deciding(workload, admission, substitutions.WATCHED_VALUES, named_rows)
     if admission.admitted_pods is not None and not console.is_verbose():
         # That a rollout cannot complete only follows from the refusal.
         admission = replace(admission, rollout="")

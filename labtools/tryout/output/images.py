@@ -2,7 +2,7 @@
 
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from lab.core.formatting import wrap
 from lab.core.model import Raw, combine_exit_codes
@@ -19,6 +19,7 @@ from lab.workload_stages.pod_history.timeline import Kind
 from lab.workload_stages.watch import stage
 from lab.workload_stages.watch.expectations import read_expectations
 from lab.workload_stages.watch.outcome import Cause, Indication
+from labtools.tryout import stand_ins
 from labtools.tryout.output import advice, all_pods, cells, conditions, events, logs, quotas, shutdown
 from labtools.tryout.output.advice import PodAnswer
 from labtools.tryout.output.cells import MeasuredCell
@@ -53,7 +54,7 @@ class Section:
     @property
     def is_brief(self) -> bool:
         """Whether there is nothing to say but that it is ready or has completed."""
-        is_plain = all(answer.assessment.is_good and not answer.is_qualified for answer in self.answers.values())
+        is_plain = all(answer.conclusion.is_good and not answer.is_qualified for answer in self.answers.values())
         return is_plain and not self.remarks and not console.is_verbose()
 
 
@@ -64,7 +65,7 @@ def show(workloads: Sequence[Workload], titles: Mapping[str, str], readings: Map
     sections = []
     for workload in workloads:
         title = titles[make_pod_name(workload)]
-        sections.append(_build_section(workload, title, rounds, runs))
+        sections.append(_build_section(workload, workloads, title, rounds, runs))
     sections.sort(key=lambda section: advice.rank(list(section.answers.values())))
     mark = "*" if conditions.get_watched(runs[0]).is_user_mode else ""
     table = _format_table(sections, mark)
@@ -85,7 +86,7 @@ def show(workloads: Sequence[Workload], titles: Mapping[str, str], readings: Map
     _show_lines(notes)
     all_pods.show(workloads, list(rounds.values()))
     answers = [answer for section in sections for answer in section.answers.values()]
-    return combine_exit_codes([answer.assessment.exit_code for answer in answers])
+    return combine_exit_codes([answer.conclusion.exit_code for answer in answers])
 
 
 def _format_table(sections: Sequence[Section], mark: str) -> list[TableLine]:
@@ -130,15 +131,23 @@ def _share_rows(sections: Sequence[Section], taken: int) -> int:
     return max(LEAST_LOG_ROWS, (SCREEN_ROWS - taken) // max(1, log_count))
 
 
-def _build_section(workload: Workload, title: str, rounds: Mapping[str, Round], runs: Sequence[Reading]) -> Section:
+def _build_section(
+    workload: Workload, workloads: Sequence[Workload], title: str, rounds: Mapping[str, Round], runs: Sequence[Reading]
+) -> Section:
     name = make_pod_name(workload)
     expected = read_expectations(workload)
-    answers = {version: PodAnswer.from_round(watch, name, expected) for version, watch in rounds.items()}
+    answers = {}
+    for version, watch in rounds.items():
+        seen = PodAnswer.from_round(watch, name, expected)
+        answers[version] = replace(
+            seen, stand_ins=stand_ins.list_deciding(seen.pod, seen.assessment, workload, workloads)
+        )
     remarks = []
     for run in runs:
         version = run.cell.version
         texts = _list_remarks(answers[version])
-        texts += conditions.list_remarks(workload, read_admissions(run.raw()).get(name))
+        named_rows = [stand_in.row for stand_in in answers[version].stand_ins]
+        texts += conditions.list_remarks(workload, read_admissions(run.raw()).get(name), named_rows)
         remarks += [(version, text) for text in texts]
     lines = [TableLine(text, style) for text, style in list_caveats(workload)]
     lines += [TableLine(text, "yellow") for text in conditions.group_by_version(remarks, len(runs))]

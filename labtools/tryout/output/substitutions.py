@@ -1,6 +1,6 @@
 """Name the substitutions of `lab try`: in full if they decide a value that is shown, and otherwise in one line."""
 
-from collections.abc import Mapping, Sequence, Set
+from collections.abc import Collection, Mapping, Sequence, Set
 from dataclasses import replace
 
 from lab.core.texts import printable
@@ -18,7 +18,9 @@ WATCHED_VALUES = (OUTCOME - RUNNING) | USAGE | OOM_KILLS
 """Those of ``--real-images``."""
 
 
-def list_deciding(workload: Workload, admission: Admission, values: Set[str]) -> list[str]:
+def list_deciding(
+    workload: Workload, admission: Admission, values: Set[str], skipped_rows: Collection[str] = ()
+) -> list[str]:
     """Return the lines of the substitutions that decide one of the values, or the answer of a quota."""
     if admission.edited is None:
         return []
@@ -28,6 +30,8 @@ def list_deciding(workload: Workload, admission: Admission, values: Set[str]) ->
         values = values | QUOTA
     lines = []
     for row, effect in list_applied(pod.effects):
+        if row.id in skipped_rows:
+            continue
         if any(decision.values & values and decision.list_containers(pod, effect) for decision in row.decides):
             lines.append(row.describe(effect.names))
     return lines

@@ -37,7 +37,7 @@ def _list_rows(workload: str, answers: Mapping[str, PodAnswer]) -> list[list[str
     rows = []
     for name in next(iter(admitted.values())).pod.containers:
         by_version = {
-            version: cells.build_row(answer.watch, answer.name, name, answer.assessment)
+            version: cells.build_row(answer.watch, answer.name, name, answer.conclusion)
             for version, answer in admitted.items()
         }
         *_, last = by_version.values()
