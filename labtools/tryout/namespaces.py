@@ -7,7 +7,16 @@ from lab.core.model import JSON
 from lab.experiment.schema import NAMESPACE
 from lab.experiment.substitution.needs import find_references
 from lab.manifest.autoscalers import AUTOSCALER
-from lab.manifest.workloads import ACCOUNT, CONFIG_KINDS, SERVICE, Object, Workload, get_mapping, get_namespace
+from lab.manifest.workloads import (
+    ACCOUNT,
+    CONFIG_KINDS,
+    NETWORK_POLICY,
+    SERVICE,
+    Object,
+    Workload,
+    get_mapping,
+    get_namespace,
+)
 from labtools.pods.scope import cite
 
 ADMITTING = ("Namespace", "ResourceQuota")
@@ -101,7 +110,7 @@ def _select_objects(workloads: Sequence[Workload]) -> list[list[Object]]:
     def is_needed(obj: Object) -> bool:
         if obj["kind"] in CONFIG_KINDS:
             return (obj["kind"], get_name(obj)) in used
-        return obj["kind"] not in (*ADMITTING, ACCOUNT, AUTOSCALER)
+        return obj["kind"] not in (*ADMITTING, ACCOUNT, AUTOSCALER, NETWORK_POLICY)
 
     return [list(filter(is_needed, workload.context)) for workload in workloads]
 
