@@ -293,7 +293,7 @@ def _parse_quotas(text: str) -> dict[str, JSON]:
 def _parse_usage(text: str) -> dict[str, Quota]:
     objects = filter(_is_counted, _list_items(json.loads(text)))
     by_namespace = group_pairs((obj["metadata"].get("namespace"), Quota.from_object(obj)) for obj in objects)
-    usage = {}
+    usage: dict[str, Quota] = {}
     for namespace, quotas in by_namespace.items():
         prefix = f"{namespace}/" if len(by_namespace) > 1 else ""
         usage |= {prefix + quota.name: quota for quota in quotas}
