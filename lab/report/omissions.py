@@ -30,9 +30,11 @@ def describe_stages(lead: str, places: Iterable[tuple[Cell, str]]) -> list[str]:
 
 
 def describe_gaps[Stored: Attempt](grid: ResultGrid[Stored]) -> list[str]:
-    """Name the stages that the user has measured on no kind of node."""
+    """Name the stages that the user has measured on no kind of node, or only with another release of the lab."""
     gaps = [(standing.cell, standing.stage) for standing in grid.standings if standing.state is State.MISSING]
-    return describe_stages("Not measured on", gaps)
+    apart = [standing for standing in grid.standings if standing.state is State.OTHER_RELEASE and standing.needs_run]
+    places = dict.fromkeys((standing.cell, standing.stage) for standing in apart)
+    return describe_stages("Not measured on", gaps) + describe_stages("Measured by another release on", places)
 
 
 def suggest_missing[Stored: Attempt](grid: ResultGrid[Stored]) -> list[str]:

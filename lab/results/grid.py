@@ -208,7 +208,7 @@ class ResultGrid[Stored: Attempt]:
         if not samples:
             return Standing(cell=cell, stage=stage)
         best = min(samples, key=lambda sample: bool(compare(sample.identity, planned).inputs))
-        return assess(self.read(best.attempt), best.identity, compare(best.identity, planned))
+        return assess(self.read(best.attempt), best.identity, compare(best.identity, planned), is_planned=True)
 
     def find_previous(self, attempt: Stored) -> Stored | None:
         """Return the user's last measurement before ``attempt``, or None if there is none.

@@ -51,7 +51,7 @@ def measure(version, stage="class", *, results="results", started=LATER, engine=
         environment=replace(shipped.environment, must_agree=facts),
         run_id=more.pop("run_id", "mine"),
         quick=False,
-        extra={key: value for key, value in shipped.extra.items() if key != "sources"},
+        extra={key: value for key, value in shipped.extra.items() if key != "sources"} | {"revision": 16},
         started=started,
         **{"claim_digests": shipped.claim_digests} | more,
     )
