@@ -4,6 +4,7 @@ import math
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
+from itertools import takewhile
 from typing import Any
 
 from lab.core.formatting import MIB, join_with_and
@@ -61,17 +62,21 @@ def _explain_excess(stage: Stage, experiment: Experiment, kubelet: Mapping[str, 
 
 def list_wait_warnings(experiment: Experiment) -> Iterator[str]:
     """Yield a warning for each step that waits for the end of a program which the lab has replaced with ``sleep``."""
-    for step in experiment.step_tables:
-        if _may_stop_containers(step):
-            return
+    for step in takewhile(lambda step: not _may_stop_containers(step), experiment.step_tables):
         for condition in filter(None, map(step.get, ("after", "wait", "until"))):
             match condition.split():
-                case ["pod", pod, state] if state in _AFTER_EXIT and _only_sleeps(pod, experiment):
-                    yield (
-                        f"step {step['name']} will probably time out: it waits for `{condition}`, but the lab replaces "
-                        f"the program of {pod} with one that never ends: {USE_REAL_IMAGES}, or lives_s under "
-                        f"[cases.{pod}]"
-                    )
+                case ["pod", pod, state] if state in _AFTER_EXIT:
+                    pods, load = [pod], "lives_s"
+                case ["killed", _] if not any("exec" in table for table in experiment.step_tables):
+                    pods, load = list(experiment.pods), "memory_mib"
+                case _:
+                    continue
+            if pods and all(_only_sleeps(pod, experiment) for pod in pods):
+                yield (
+                    f"step {step['name']} will probably time out: it waits for `{condition}`, but the lab replaces the "
+                    f"program of {join_with_and(pods)} with one that never ends: {USE_REAL_IMAGES}, or a load with "
+                    f"{load} in cases.toml"
+                )
 
 
 def _may_stop_containers(step: JSON) -> bool:

@@ -53,6 +53,8 @@ KILL = 'exec = { pod = "web", command = "kill 1" }, until = "pod web restarted"'
         (KILL, "[cases.web]\nbusy = 0\n", True),
         ('wait = "pod web Succeeded"', "", True),
         ('delete = "web", after = "pod web Failed"', "", True),
+        ('wait = "killed 1"', "", True),
+        ('wait = "killed 1"', "[cases.web]\nmemory_mib = 100\n", False),
         (KILL, "[cases.web]\nlives_s = 5\n", False),
         (KILL, "[node]\nreal_images = true\n", False),
         ('wait = "pod web Ready"', "", False),
