@@ -41,7 +41,7 @@ def doctor(
         notes += _check_releases(chosen, artifacts)
     checks += notes
     if as_json:
-        # The manual shows "name" as a second name of "what".
+        # The manual of 0.20 shows "name" as a second name of "what".
         console.show_json([{"what": row.name, "name": row.name, "state": row.state, "fix": row.fix} for row in checks])
     else:
         rows = [[_describe_status(check), check.name, check.state] for check in checks]

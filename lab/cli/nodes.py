@@ -55,7 +55,7 @@ def nodes(as_json: console.JsonOption = False) -> int:
     records, errors = _list_nodes()
     code = _report_errors(errors)
     if as_json:
-        # The manual shows "left_over" as a second name of "is_left_over".
+        # The manual of 0.20 shows "left_over" as a second name of "is_left_over".
         console.show_json([{**asdict(record), "left_over": record.is_left_over} for _, record in records])
         return code
     rows = [[record.id, record.provider, record.state] for _, record in records]

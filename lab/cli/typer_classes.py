@@ -50,7 +50,7 @@ class Command(TyperCommand):
             option.multiple = True
         parsed, _, _ = command.make_parser(ctx).parse_args(list(args))
         for option in options:
-            values = parsed.get(option.name, ()) if option.multiple else ()
+            values: list[str] = parsed.get(option.name, []) if option.multiple else []
             if following := flags.intersection(values):
                 raise UsageError(f"{option.opts[0]} needs a value, but {min(following)} follows it")
             ignored = [value for value in dict.fromkeys(values) if value != values[-1]]

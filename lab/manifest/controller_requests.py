@@ -93,7 +93,7 @@ def _describe_replica_set(deployment: Object) -> tuple[JSON, JSON]:
         "labels": labels,
         "annotations": get_mapping(deployment["metadata"], "annotations"),
     }
-    spec = {key: written[key] for key in ("replicas", "minReadySeconds") if key in written}
+    spec: JSON = {key: written[key] for key in ("replicas", "minReadySeconds") if key in written}
     spec["selector"] = {**selector, "matchLabels": {**get_mapping(selector, "matchLabels"), **_TEMPLATE_HASH}}
     spec["template"] = {**template, "metadata": {**pod_metadata, "labels": labels}}
     return metadata, spec

@@ -1,1 +1,1 @@
-"""Write, migrate and read attempts: the stored output of one measurement stage on one Kubernetes version."""
+"""Write, migrate and read attempts; :class:`lab.results.store.Attempt` defines one."""

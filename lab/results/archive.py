@@ -1,4 +1,4 @@
-"""Read and write ``attempts.tar.xz``, which holds the files of many attempts (stored measurements of a stage).
+"""Read and write ``attempts.tar.xz``, which holds the files of many attempts.
 
 The experiments in ``experiments/`` ship their results in this form, and `tar -xf` restores the folders. The lab reads
 an archive in memory, so it needs no cache and writes nothing. Only ``scripts/pack.py`` writes archives.
@@ -50,7 +50,7 @@ def _unpack(compressed: bytes) -> Files:
 
 
 def group_by_attempt(files: Files) -> dict[str, Files]:
-    """Group an archive's files by the folder of their attempt (one stored measurement of a stage).
+    """Group an archive's files by the folder of their attempt.
 
     A key is a folder such as ``upstream-v1.37.1/steps/0001-7c1e09ab``. Its value maps paths within that folder, such as
     ``raw/pods.json``, to their contents.

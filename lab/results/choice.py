@@ -1,4 +1,4 @@
-"""Choose which attempt (stored measurement of a stage) a report shows, if the user has measured a stage repeatedly.
+"""Choose which attempt a report shows, if the user has measured a stage repeatedly.
 
 The criteria, from most to least important, are:
 
@@ -30,7 +30,7 @@ Facts = frozendict[str, str]
 
 @dataclass(frozen=True, eq=False)
 class Candidate[Stored: Attempt]:
-    """A stored measurement that a report could show, and how it differs from the experiment's current files."""
+    """An attempt that a report could show, and how it differs from the experiment's current files."""
 
     attempt: Stored
     experiment: Experiment
@@ -39,34 +39,34 @@ class Candidate[Stored: Attempt]:
 
     @cached_property
     def key(self) -> tuple[Facts, str, Cell]:
-        """The measurement's node type, stage and cell (Kubernetes version with feature gates).
+        """The attempt's node type, stage and cell (Kubernetes version with feature gates).
 
-        If several measurements have the same key, reports show only one of them.
+        If several attempts have the same key, reports show only one of them.
         """
         return get_choice_key(self.attempt)
 
     @cached_property
     def flags(self) -> tuple[object, ...]:
-        """The measurement's ``--order`` (of the pods) and ``--reps`` (repetitions); None for an unrecorded value."""
+        """The attempt's ``--order`` (of the pods) and ``--reps`` (repetitions); None for an unrecorded value."""
         return tuple(self.attempt.stamp.inputs.get(name) for name in FLAG_BY_INPUT)
 
     @cached_property
     def identity(self) -> Identity:
-        """The conditions of the measurement, for comparison with others: its input hashes, settings and node."""
+        """The conditions of the attempt, for comparison with others: its input hashes, settings and node."""
         return identify(self.attempt, self.experiment)
 
     @cached_property
     def difference(self) -> IdentityDifference:
-        """What has changed since the measurement was made: the user's files, or the way in which the lab measures."""
+        """What has changed since the attempt was made: the user's files, or the way in which the lab measures."""
         return compare_with_today(self.attempt, self.identity, self.experiment, self.claimed)
 
     @property
     def changes(self) -> tuple[str, ...]:
-        """The names of the inputs, such as ``manifest/web``, that the user has edited since the measurement."""
+        """The names of the inputs, such as ``manifest/web``, that the user has edited since the attempt."""
         return self.difference.inputs
 
     def compare(self, other: Candidate[Stored]) -> tuple[str, ...]:
-        """Return the names of the user's inputs, such as ``manifest/web``, in which the two measurements differ."""
+        """Return the names of the user's inputs, such as ``manifest/web``, in which the two attempts differ."""
         names = compare(self.identity, other.identity).inputs
         if not names or self.identity.experiment_error:
             return names
@@ -77,12 +77,12 @@ class Candidate[Stored: Attempt]:
 
 
 def choose[Stored: Attempt](cells: Sequence[Sequence[Candidate[Stored]]]) -> tuple[list[Candidate[Stored]], bool]:
-    """Pick which of the user's measurements to show in each column of a stage's table.
+    """Pick which of the user's attempts to show in each column of a stage's table.
 
     ``cells`` has a list of candidates for each column (a Kubernetes version with feature gates), sorted by
     :func:`rank`. Results that ship with the lab are never picked here, so a column that has only those is skipped.
 
-    Return the picked measurements and a boolean. The boolean is True if the measurements have different inputs, such as
+    Return the picked attempts and a boolean. The boolean is True if the attempts have different inputs, such as
     an edited manifest. Reports then refuse to show the table.
     """
     cells = [ranked for ranked in cells if not ranked[0].attempt.is_reference]
@@ -96,12 +96,12 @@ def choose[Stored: Attempt](cells: Sequence[Sequence[Candidate[Stored]]]) -> tup
 
 
 def list_samples[Stored: Attempt](ranked: Sequence[Candidate[Stored]]) -> list[Candidate[Stored]]:
-    """Return the user's newest measurement for each combination of ``--reps`` and ``--order`` that the user has run.
+    """Return the user's newest attempt for each combination of ``--reps`` and ``--order`` that the user has run.
 
     For example, the user ran ``--reps 3`` on Monday and Tuesday, and ``--reps 1`` on Wednesday. The result has the
-    measurements from Tuesday and Wednesday.
+    attempts from Tuesday and Wednesday.
 
-    ``ranked`` has the measurements of one stage and Kubernetes version, newest first. The result covers only one
+    ``ranked`` has the attempts of one stage and Kubernetes version, newest first. The result covers only one
     version of the manifests: the current one if it has been measured, and otherwise the one that was measured last.
     """
     fitting = (candidate for candidate in ranked if not candidate.attempt.is_reference and not candidate.changes)
@@ -121,10 +121,10 @@ def _list_with_same_files[Stored: Attempt](
 
 
 def _find_shared_flags[Stored: Attempt](cells: Sequence[Sequence[Candidate[Stored]]]) -> list[Candidate[Stored]]:
-    """Pick one measurement for each Kubernetes version, so that all were made with identical manifests and flags.
+    """Pick one attempt for each Kubernetes version, so that all were made with identical manifests and flags.
 
     ``cells`` has a list of candidates for each version. If several selections are possible, return the one that
-    contains the newest measurement. If none is possible, return an empty list.
+    contains the newest attempt. If none is possible, return an empty list.
     """
     for newest in sorted(chain.from_iterable(cells), key=lambda candidate: rank(candidate.attempt)):
         table = [sample for samples in cells for sample in samples if not sample.compare(newest)]
@@ -134,9 +134,9 @@ def _find_shared_flags[Stored: Attempt](cells: Sequence[Sequence[Candidate[Store
 
 
 def rank(attempt: Attempt) -> tuple[bool, float, int]:
-    """Return a sort key for stored measurements: the user's own before those that ship with the lab, newest first.
+    """Return a sort key for attempts: the user's own before those that ship with the lab, newest first.
 
-    A start in the future comes from a wrong clock. It counts as the oldest, or it would hide every new measurement.
+    A start in the future comes from a wrong clock. It counts as the oldest, or it would hide every new attempt.
     """
     started_unix = attempt.started_unix if attempt.started_unix <= time.time() + CLOCK_TOLERANCE_S else 0
     return attempt.is_reference, -started_unix, -attempt.number
@@ -148,9 +148,9 @@ def get_facts(attempt: Attempt) -> Facts:
 
 
 def get_choice_key(attempt: Attempt) -> tuple[Facts, str, Cell]:
-    """Return a stored measurement's node type, stage and cell (Kubernetes version with feature gates).
+    """Return an attempt's node type, stage and cell (Kubernetes version with feature gates).
 
-    If several measurements have the same key, reports show only one of them.
+    If several attempts have the same key, reports show only one of them.
     """
     return get_facts(attempt), attempt.stage, attempt.cell
 
@@ -161,12 +161,12 @@ def get_sort_key(cell: Cell) -> tuple[object, ...]:
 
 
 def get_position(attempt: Attempt) -> tuple[object, ...]:
-    """Return a key that sorts stored measurements by Kubernetes version, then by feature gates, then by stage."""
+    """Return a key that sorts attempts by Kubernetes version, then by feature gates, then by stage."""
     return get_sort_key(attempt.cell), attempt.stage
 
 
 def format_attempt(attempt: Attempt) -> str:
-    """Return the display name of a stored measurement, such as ``upstream-v1.36.5 kernel attempt 2-7c1e09ab``.
+    """Return the display name of an attempt, such as ``upstream-v1.36.5 kernel attempt 2-7c1e09ab``.
 
     Stored summaries depend on the form of this name.
     """

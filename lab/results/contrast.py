@@ -1,9 +1,9 @@
-"""Say whether two stored measurements are comparable, and what besides Kubernetes could explain a difference.
+"""Say whether two attempts are comparable, and what besides Kubernetes could explain a difference.
 
-Code that shows two measurements side by side also prints the texts that :func:`contrast` returns. For example, if
+Code that shows two attempts side by side also prints the texts that :func:`contrast` returns. For example, if
 ``cpu`` was measured on a local node and on a busy droplet, the returned Contrast could have these fields:
 
-* ``environment``: ``provider (local / digitalocean)``, so the measurements cannot share a table
+* ``environment``: ``provider (local / digitalocean)``, so the attempts cannot share a table
 * ``circumstances``: ``containerd (2.1.9 / 2.2.0)``, which alone would not prevent a shared table
 * ``disturbances``: ``cpu on v1.37.1+k3s1: CPU steal time was 15%, ...``
 """
@@ -32,7 +32,7 @@ NOT_RECORDED = "not recorded"
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Contrast:
-    """The possible causes, other than Kubernetes, of a difference between two measurements.
+    """The possible causes, other than Kubernetes, of a difference between two attempts.
 
     Each cause is a short text for a report. It names either a difference, such as ``containerd (2.1.9 / 2.2.0)``, or a
     disturbance, such as CPU steal time.
@@ -42,14 +42,14 @@ class Contrast:
     environment: tuple[str, ...] = ()
     release: tuple[str, ...] = ()
     circumstances: tuple[str, ...] = ()
-    """The differences that do not prevent two measurements from sharing a table, like their versions of containerd."""
+    """The differences that do not prevent two attempts from sharing a table, like their versions of containerd."""
     disturbances: tuple[str, ...] = ()
     warnings: tuple[str, ...] = ()
     """The warnings on the verdicts of the claims in CLAIM.md, each as ``claim ID on VERSION: warning``."""
 
     @property
     def is_comparable(self) -> bool:
-        """Whether the two measurements may share a table: their inputs, node and way of measuring are the same."""
+        """Whether the two attempts may share a table: their inputs, node and way of measuring are the same."""
         return not (self.inputs or self.environment or self.release)
 
     def list_differences(self) -> list[str]:
@@ -59,7 +59,7 @@ class Contrast:
 
 
 def contrast(first: Reading, second: Reading, experiment: Experiment) -> Contrast:
-    """Return what, apart from the Kubernetes version, could explain why two measurements of a stage differ.
+    """Return what, apart from the Kubernetes version, could explain why two attempts of a stage differ.
 
     The result has texts for a report. They name other differences, such as ``containerd (2.1.9 / 2.2.0)``, and
     disturbances, such as CPU steal time.
@@ -84,7 +84,7 @@ def contrast(first: Reading, second: Reading, experiment: Experiment) -> Contras
 
 
 def list_other_causes(first: Reading, second: Reading, experiment: Experiment) -> list[str]:
-    """Return the differences, other than Kubernetes, that could explain why two stored measurements disagree.
+    """Return the differences, other than Kubernetes, that could explain why two attempts disagree.
 
     Each is a text such as ``containerd (2.1.9 / 2.2.0)``. Unlike :func:`contrast`, this function leaves out
     disturbances, warnings, and how many nodes ran in parallel.
@@ -103,9 +103,9 @@ def combine(contrasts: Iterable[Contrast]) -> Contrast:
 
 
 def list_doubts(attempt: Reading) -> Contrast:
-    """Return the reasons to doubt one stored measurement: disturbances, such as CPU steal time, and warnings.
+    """Return the reasons to doubt one attempt: disturbances, such as CPU steal time, and warnings.
 
-    They are returned as a Contrast so that the caller can merge them with the differences between two measurements.
+    They are returned as a Contrast so that the caller can merge them with the differences between two attempts.
     """
     causes = [attempt.problem]
     if attempt.observation is not None:
@@ -162,11 +162,11 @@ def _format_software(first: Attempt, second: Attempt) -> list[str]:
 
 
 def _format_parallel_nodes(first: Reading, second: Reading) -> list[str]:
-    """Return a note if one measurement ran with more nodes in parallel than the other, or else an empty list.
+    """Return a note if one attempt ran with more nodes in parallel than the other, or else an empty list.
 
     For example, ``["eviction: nodes in parallel (1 / 2)"]`` means one node for ``first`` and two for ``second``.
     Parallel nodes slow each other down, which affects only durations. There is therefore no note unless both
-    measurements include a duration.
+    attempts include a duration.
     """
     name = f"{first.stage}: nodes in parallel"
     old, new = (

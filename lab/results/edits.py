@@ -18,8 +18,8 @@ _OUTSIDE_MANIFESTS = (*RUN_INPUTS, node_scripts.PREFIX, "program/")
 def name_edits(inputs: Collection[str], attempts: Iterable[Attempt], experiment: Experiment) -> str:
     """Return the files and flags that the user changed, as in ``manifests/pod.yaml.j2, --reps``.
 
-    ``inputs`` names the changed inputs, such as ``manifest/web``. The file checksums in ``attempts`` (stored
-    measurements) show which files were edited. If the checksums show no edit or are absent, all files that could be the
+    ``inputs`` names the changed inputs, such as ``manifest/web``. The file checksums in ``attempts`` show
+    which files were edited. If the checksums show no edit or are absent, all files that could be the
     cause are listed, joined by "or".
     """
     names = [name_inputs([name]) for name in inputs if name.startswith(_OUTSIDE_MANIFESTS)]

@@ -1,4 +1,4 @@
-"""Arrange the stored measurements by node type, cell (Kubernetes version with feature gates) and stage, for reports.
+"""Arrange the attempts by node type, cell (Kubernetes version with feature gates) and stage, for reports.
 
 The grid also has an entry for each stage that the experiment asks for but that was not measured. For example, a user
 interrupts a local run of ``class`` and ``cpu``, and then measures ``class`` of one version on a droplet:
@@ -43,12 +43,12 @@ from lab.stages import by_name, list_default_names
 
 @dataclass(frozen=True, kw_only=True)
 class ResultGrid[Stored: Attempt]:
-    """All stored measurements, arranged by node type, Kubernetes version with feature gates, and stage.
+    """All attempts, arranged by node type, Kubernetes version with feature gates, and stage.
 
-    Each measurement is in one of these lists:
+    Each attempt is in one of these lists:
 
     * ``chosen``: reports show it
-    * ``replaced``: reports show another measurement instead, usually a newer one
+    * ``replaced``: reports show another attempt instead, usually a newer one
     * ``set_aside``: it ships with the lab, but is hidden because it does not match the user's files, flags or results
     * ``invalid``: it does not count, for example because the run used ``--quick``
     * ``unknown``: this release of the lab does not have its stage
@@ -59,43 +59,43 @@ class ResultGrid[Stored: Attempt]:
     experiment: Experiment
     stages: Sequence[str] | None
     read: Callable[[Stored], Reading]
-    """The function that parses a stored measurement and computes its verdicts. It is slow, so it runs on demand."""
+    """The function that parses an attempt and computes its verdicts. It is slow, so it runs on demand."""
     candidates: Mapping[tuple[Facts, str, Cell], Sequence[Candidate[Stored]]]
-    """The valid measurements for each node type, stage and cell (Kubernetes version with feature gates).
+    """The valid attempts for each node type, stage and cell (Kubernetes version with feature gates).
 
-    Each list starts with the user's own measurements, newest first. Measurements that ship with the lab follow.
+    Each list starts with the user's own attempts, newest first. Attempts that ship with the lab follow.
     """
     winners: Sequence[Candidate[Stored]]
     mixed: Sequence[Sequence[Candidate[Stored]]]
-    """The sets of measurements that cannot be shown in one table, because they were made with different files or flags.
+    """The sets of attempts that cannot be shown in one table, because they were made with different files or flags.
 
     For example, the user edits a manifest, and then measures only one of two Kubernetes versions again. The summary
     refuses to show such a set.
     """
     replaced: tuple[Stored, ...]
     set_aside: tuple[tuple[Stored, tuple[str, ...]], ...]
-    """The measurements that ship with the lab but are not shown, because their inputs differ from the user's.
+    """The attempts that ship with the lab but are not shown, because their inputs differ from the user's.
 
     Each is paired with the names of the differing inputs, such as ``manifest/web``.
     """
     invalid: tuple[Stored, ...]
     unknown: tuple[Stored, ...]
-    """The stored measurements of stages that this release of the lab does not have."""
+    """The attempts of stages that this release of the lab does not have."""
 
     @property
     def chosen(self) -> tuple[Stored, ...]:
-        """The stored measurements that reports show: one per node type, stage, Kubernetes version and set of gates.
+        """The attempts that reports show: one per node type, stage, Kubernetes version and set of gates.
 
-        The user's own measurements are listed first, from newest to oldest.
+        The user's own attempts are listed first, from newest to oldest.
         """
         return tuple(winner.attempt for winner in self.winners)
 
     @property
     def trials(self) -> list[Stored]:
-        """The measurements that reports omit only because they were made with a different ``--reps`` or ``--order``.
+        """The attempts that reports omit only because they were made with a different ``--reps`` or ``--order``.
 
         For example, the user measures all versions with ``--reps 3``, and then one version again with ``--reps 1``.
-        Reports keep showing the results of ``--reps 3``, and the new measurement is a trial. Outdated measurements are
+        Reports keep showing the results of ``--reps 3``, and the new attempt is a trial. Outdated attempts are
         not listed.
         """
         trials = []
@@ -134,7 +134,7 @@ class ResultGrid[Stored: Attempt]:
 
     @property
     def attempts(self) -> list[Reading]:
-        """All measurements that the reports show in their tables, with their values and verdicts."""
+        """All attempts that the reports show in their tables, with their values and verdicts."""
         return [attempt for group in self.groups for attempt in group.attempts]
 
     @cached_property
@@ -211,9 +211,9 @@ class ResultGrid[Stored: Attempt]:
         return assess(self.read(best.attempt), best.identity, compare(best.identity, planned), is_planned=True)
 
     def find_previous(self, attempt: Stored) -> Stored | None:
-        """Return the user's last measurement before ``attempt``, or None if there is none.
+        """Return the user's last attempt before ``attempt``, or None if there is none.
 
-        Only measurements with the same node type, stage, Kubernetes version and feature gates count.
+        Only attempts with the same node type, stage, Kubernetes version and feature gates count.
         """
         candidates = self.candidates.get(get_choice_key(attempt), ())
         earlier = (other.attempt for other in candidates if rank(other.attempt) > rank(attempt))
@@ -226,10 +226,10 @@ def build_grid[Stored: Attempt](
     claimed: Sequence[str] = (),
     read: Callable[[Stored], Reading] = lambda attempt: cast(Reading, attempt),
 ) -> ResultGrid[Stored]:
-    """Arrange stored measurements by node type, Kubernetes version and stage, and select one for each combination.
+    """Arrange attempts by node type, Kubernetes version and stage, and select one for each combination.
 
-    ``claimed`` names the stages that CLAIM.md has claims for. ``read`` parses a measurement and computes its verdicts.
-    Omit ``read`` if the measurements are already parsed.
+    ``claimed`` names the stages that CLAIM.md has claims for. ``read`` parses an attempt and computes its verdicts.
+    Omit ``read`` if the attempts are already parsed.
     """
     ranked = sorted(attempts, key=rank)
     known = [attempt for attempt in ranked if attempt.stage in by_name]

@@ -1,4 +1,4 @@
-"""Import attempts (stored measurements of a stage) from another machine's results folder.
+"""Import attempts from another machine's results folder.
 
 :func:`plan_import` writes nothing, so a caller can still cancel before :func:`store_offers` copies the attempts.
 """
@@ -15,10 +15,10 @@ from lab.results.store import Attempt, Store
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Offer:
-    """A measurement from another results folder, and the decision on importing it.
+    """An attempt from another results folder, and the decision on importing it.
 
-    ``is_new`` is False if the local folder already has the measurement. ``prior`` lists the predictions that CLAIM.md
-    already had before the measurement. ``attempt.is_counted`` is False if the summary will ignore the measurement, for
+    ``is_new`` is False if the local folder already has the attempt. ``prior`` lists the predictions that CLAIM.md
+    already had before the attempt. ``attempt.is_counted`` is False if the summary will ignore the attempt, for
     example because a prediction was written only afterwards.
     """
 
@@ -28,9 +28,9 @@ class Offer:
 
 
 def plan_import(attempts: Iterable[Attempt], known: Sequence[Attempt], claims: history.ClaimFile) -> list[Offer]:
-    """Decide which measurements from another results folder to import, and return an Offer for each of ``attempts``.
+    """Decide which attempts from another results folder to import, and return an Offer for each of ``attempts``.
 
-    ``known`` has the measurements in the local folder. An Offer is marked as new if ``known`` lacks the measurement.
+    ``known`` has the attempts in the local folder. An Offer is marked as new if ``known`` lacks the attempt.
 
     An Offer is also marked as new if the local copy is excluded from the summary, but the offered copy would be
     included.
@@ -50,7 +50,7 @@ def plan_import(attempts: Iterable[Attempt], known: Sequence[Attempt], claims: h
 
 
 def store_offers(offers: Iterable[Offer], store: Store, run_id: str = "") -> list[Attempt]:
-    """Copy the offered measurements that are new into ``store``, and return the copies.
+    """Copy the offered attempts that are new into ``store``, and return the copies.
 
     If ``run_id`` is given, it replaces the original run ID in each copy.
     """

@@ -1,4 +1,4 @@
-"""Parse stored measurements, and judge the claims in CLAIM.md against them.
+"""Parse attempts, and judge the claims in CLAIM.md against them.
 
 Parsed values and verdicts are never stored, so a fix in a parser also applies to existing results.
 """
@@ -32,7 +32,7 @@ UNSTARTABLE = "unstartable.txt"
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Reading(Attempt):
-    """One stored measurement of a stage, with the values and the verdicts that were computed from its raw output.
+    """One attempt of a stage, with the values and the verdicts that were computed from its raw output.
 
     The fields for those values and verdicts are explained in :class:`lab.claims.judge.Judged`.
     """
@@ -42,7 +42,7 @@ class Reading(Attempt):
     problem: str
     judgements: tuple[Judgement, ...]
     claims_assumed: bool = False
-    """True if there is no proof that the predictions in CLAIM.md were written before this measurement.
+    """True if there is no proof that the predictions in CLAIM.md were written before this attempt.
 
     A prediction gets a verdict only if it was written first. In this case, the lab assumes that it was.
     """
@@ -86,7 +86,7 @@ class Reading(Attempt):
 
     @property
     def exit_code(self) -> int:
-        """The exit code that a run would have if this were its only measurement.
+        """The exit code that a run would have if this were its only attempt.
 
         A failed stage gives the code for UNKNOWN (3), even if CLAIM.md has no claim about the stage.
         """
@@ -97,9 +97,9 @@ class Reading(Attempt):
 
 
 def read(attempt: Attempt, claims: history.ClaimFile, experiment: Experiment | None = None) -> Reading:
-    """Parse a stored measurement, and judge the claims in CLAIM.md against it.
+    """Parse an attempt, and judge the claims in CLAIM.md against it.
 
-    A claim that was written after the measurement started gets the verdict UNKNOWN, unless the run used ``--quick``.
+    A claim that was written after the attempt started gets the verdict UNKNOWN, unless the run used ``--quick``.
     ``experiment`` has the current files, which tell what an earlier release has not recorded.
     """
     stored = {field.name: getattr(attempt, field.name) for field in fields(Attempt)}
@@ -140,5 +140,5 @@ def read(attempt: Attempt, claims: history.ClaimFile, experiment: Experiment | N
 def read_all(
     attempts: Iterable[Attempt], claims: history.ClaimFile, experiment: Experiment | None = None
 ) -> list[Reading]:
-    """Parse each stored measurement, and judge the claims in CLAIM.md against it."""
+    """Parse each attempt, and judge the claims in CLAIM.md against it."""
     return [read(attempt, claims, experiment) for attempt in attempts]

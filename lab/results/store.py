@@ -1,4 +1,4 @@
-"""Store attempts (measurements of one stage on one Kubernetes version) atomically, immutably and with checksums.
+"""Store attempts atomically, immutably and with checksums.
 
 ::
 
@@ -40,7 +40,7 @@ from lab.nodes.host import compute_sha256
 from lab.results import archive, reference
 
 FORMAT = 3
-"""The version of the format in which new measurements are stored. Older formats remain readable."""
+"""The version of the format in which new attempts are stored. Older formats remain readable."""
 SUMS = "SHA256SUMS"
 GITIGNORE = ".gitignore"
 """The file in each attempt's folder that makes Git commit the whole attempt.
@@ -48,7 +48,7 @@ GITIGNORE = ".gitignore"
 It is optional, and SHA256SUMS does not list it, because old attempts, archives and some uploads lack it.
 """
 QUICK_RUN = "a quick run"
-"""The reason that reports give for not counting a measurement that was made with ``--quick``."""
+"""The reason that reports give for not counting an attempt that was made with ``--quick``."""
 PROBE_BYTES = 1 << 16
 _OUTPUT_SUFFIXES = (".json", ".jsonl", ".log", ".txt")
 RAW_NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9._,=+@-]*")
@@ -88,37 +88,37 @@ class Attempt:
     exclusion_reasons: tuple[str, ...]
     extra: JSON
     release: str = ""
-    """The version of the lab that made the measurement, such as ``0.9.0``."""
+    """The version of the lab that made the attempt, such as ``0.9.0``."""
     is_reference: bool = False
-    """Whether the measurement ships with the lab, as opposed to having been made by the user."""
+    """Whether the attempt ships with the lab, as opposed to having been made by the user."""
     claim_digests: frozenset[str] | None = None
-    """The digests of the claims that CLAIM.md had when the measurement started; None in storage formats 1 and 2."""
+    """The digests of the claims that CLAIM.md had when the attempt started; None in storage formats 1 and 2."""
     files: tuple[str, ...] = ()
     """The files that SHA256SUMS lists, such as ``raw/pods.json``, relative to ``path``. All have been verified."""
     stray_files: tuple[str, ...] = ()
     """Files that SHA256SUMS does not list, other than ``.gitignore``. They are never read."""
     packed: archive.Files | None = field(default=None, compare=False, repr=False)
-    """The contents of the measurement's files if it was read from ``attempts.tar.xz``, or else None.
+    """The contents of the attempt's files if it was read from ``attempts.tar.xz``, or else None.
 
-    For such a measurement, ``path`` is the folder that `tar -xf` would create.
+    For such an attempt, ``path`` is the folder that `tar -xf` would create.
     """
 
     @property
     def place(self) -> str:
-        """The display name of the stored measurement, such as ``upstream-v1.36.5/kernel/0001-7c1e09ab``."""
+        """The display name of the attempt, such as ``upstream-v1.36.5/kernel/0001-7c1e09ab``."""
         return f"{self.cell.name}/{self.stage}/{self.path.name}"
 
     @property
     def location(self) -> str:
         """The path within the results folder, such as ``upstream-v1.36.5/kernel/0001-7c1e09ab``.
 
-        The path starts with ``_reference/`` if the measurement is stored in that subfolder.
+        The path starts with ``_reference/`` if the attempt is stored in that subfolder.
         """
         return f"{reference.FOLDER}/{self.place}" if reference.is_in_folder(self.path) else self.place
 
     @property
     def measurement(self) -> tuple[Cell, str, str]:
-        """The Kubernetes configuration, stage and start time, which identify a measurement and all copies of it."""
+        """The Kubernetes configuration, stage and start time, which identify an attempt and all copies of it."""
         return self.cell, self.stage, self.started
 
     @property
@@ -132,12 +132,12 @@ class Attempt:
         return _RawFiles(self, names)
 
     def read_bytes(self, name: str) -> bytes:
-        """Return the content of one of the measurement's files, such as ``raw/pods.json``, from disk or an archive."""
+        """Return the content of one of the attempt's files, such as ``raw/pods.json``, from disk or an archive."""
         return _read_file(self.path, self.packed, name)
 
 
 class _RawFiles(Mapping[str, str]):
-    """The text of a measurement's raw output files, by name. Each is read on first access; reports need only a few."""
+    """The text of an attempt's raw output files, by name. Each is read on first access; reports need only a few."""
 
     def __init__(self, attempt: Attempt, paths: Sequence[str]) -> None:
         self._attempt = attempt
@@ -160,7 +160,7 @@ class _RawFiles(Mapping[str, str]):
 
 
 class Store:
-    """Reads and writes the measurements in a results folder, such as ``results/``."""
+    """Reads and writes the attempts in a results folder, such as ``results/``."""
 
     def __init__(self, root: Path) -> None:
         self.root = root
@@ -182,7 +182,7 @@ class Store:
         release: str = __version__,
         is_reference: bool = False,
     ) -> AttemptWriter:
-        """Start storing a new measurement of a stage, and return the writer that takes its raw output.
+        """Start storing a new attempt of a stage, and return the writer that takes its raw output.
 
         With ``scratch``, the output is collected below that folder, and reaches the results only when
         :meth:`AttemptWriter.seal` is called.
@@ -216,9 +216,9 @@ class Store:
         stage: str | None = None,
         on_damaged_reference: Callable[[ResultsError], None] = lambda error: None,
     ) -> list[Attempt]:
-        """Load all measurements, sorted by folder name. Those in ``_reference/``, which ship with the lab, come last.
+        """Load all attempts, sorted by folder name. Those in ``_reference/``, which ship with the lab, come last.
 
-        Raise ResultsError if one of the user's measurements is corrupt. A corrupt measurement that ships with the lab
+        Raise ResultsError if one of the user's attempts is corrupt. A corrupt attempt that ships with the lab
         is skipped instead, and its error is passed to ``on_damaged_reference``.
         """
         attempts = []
@@ -238,16 +238,16 @@ class Store:
         return attempts
 
     def load(self, folder: Path, packed: archive.Files | None = None) -> Attempt:
-        """Return the measurement in ``folder``. Raise ResultsError if it is damaged.
+        """Return the attempt in ``folder``. Raise ResultsError if it is damaged.
 
-        If the measurement is inside an archive, ``packed`` has the contents of its files.
+        If the attempt is inside an archive, ``packed`` has the contents of its files.
         """
         return _load(folder, packed)
 
     def list_remnants(self) -> list[Path]:
-        """Return the remnants of deleted measurements: folders such as ``0001-7c1e09ab`` that contain no results.
+        """Return the remnants of deleted attempts: folders such as ``0001-7c1e09ab`` that contain no results.
 
-        A folder is not listed if its measurement is in ``attempts.tar.xz``.
+        A folder is not listed if its attempt is in ``attempts.tar.xz``.
         """
         remnants = []
         for results in self._list_result_folders(quick=False):
@@ -260,7 +260,7 @@ class Store:
         return root, root / reference.FOLDER
 
     def adopt(self, attempt: Attempt, run_id: str) -> Attempt:
-        """Copy a measurement from another results folder into this one, and return the copy.
+        """Copy an attempt from another results folder into this one, and return the copy.
 
         The copy belongs to the run ``run_id``.
         """
@@ -307,7 +307,7 @@ class Store:
         return records
 
     def require_writable(self, cells: Sequence[Cell], stages: Sequence[str], *, quick: bool) -> None:
-        """Raise OSError unless a run could write its measurements, timings and summary. The check leaves no file."""
+        """Raise OSError unless a run could write its attempts, timings and summary. The check leaves no file."""
         root = self._get_folder(quick)
         folders = [root, root / "_runs"]
         for cell in cells:
@@ -325,7 +325,7 @@ class Store:
 
 
 class AttemptWriter:
-    """Collects the raw output of a running stage, which :meth:`seal` then stores as an attempt (one measurement).
+    """Collects the raw output of a running stage, which :meth:`seal` then stores as an attempt.
 
     If the stage is interrupted before :meth:`seal`, no file remains in the results folder. To keep the partial output
     for diagnosis, even after SIGKILL, pass a ``scratch`` folder in which to collect it.
@@ -365,7 +365,7 @@ class AttemptWriter:
         return f"raw/{name}" in self._raw_files
 
     def seal(self) -> Attempt:
-        """Write ``stamp.json`` and SHA256SUMS, move the measurement into the results atomically, and return it.
+        """Write ``stamp.json`` and SHA256SUMS, move the attempt into the results atomically, and return it.
 
         The new folder is named after the next free number and a random token, as in ``0002-7c1e09ab``.
         """
@@ -422,16 +422,16 @@ def _read_file(folder: Path, packed: archive.Files | None, name: str) -> bytes:
 
 
 def _list_numbered(results: Path) -> list[Path]:
-    """Return the folders below ``results`` that are named like a stored measurement, such as ``0001-7c1e09ab``."""
+    """Return the folders below ``results`` that are named like an attempt, such as ``0001-7c1e09ab``."""
     return sorted(path for path in results.glob("[!_.]*/[!.]*/[0-9][0-9][0-9][0-9]*") if is_dir(path))
 
 
 def _read_packed_attempts(
     results: Path, on_damaged_reference: Callable[[ResultsError], None]
 ) -> dict[Path, archive.Files]:
-    """Return the files of each measurement in the ``attempts.tar.xz`` of the folder ``results``.
+    """Return the files of each attempt in the ``attempts.tar.xz`` of the folder ``results``.
 
-    Each key is the folder that `tar -xf` would create for a measurement.
+    Each key is the folder that `tar -xf` would create for an attempt.
     """
     try:
         files = archive.read_files(results / archive.NAME)
@@ -454,9 +454,9 @@ def _flush(path: Path) -> None:
 
 
 def _is_remnant(folder: Path) -> bool:
-    """Return whether a folder is a remnant of a deleted measurement: no SHA256SUMS, ``stamp.json`` or raw output.
+    """Return whether a folder is a remnant of a deleted attempt: no SHA256SUMS, ``stamp.json`` or raw output.
 
-    When Git deletes a measurement, the folder remains if it contains an untracked file, such as ``.DS_Store``.
+    When Git deletes an attempt, the folder remains if it contains an untracked file, such as ``.DS_Store``.
     """
     if exists(folder / SUMS) or exists(folder / "stamp.json"):
         return False
@@ -464,7 +464,7 @@ def _is_remnant(folder: Path) -> bool:
 
 
 def _verify(folder: Path, packed: archive.Files | None) -> tuple[tuple[str, ...], tuple[str, ...]]:
-    """Check the files of a stored measurement against its SHA256SUMS.
+    """Check the files of an attempt against its SHA256SUMS.
 
     Return two tuples of file names: the files that SHA256SUMS lists, and the files that are present but not listed.
     Raise ResultsError if a listed file is missing or modified.
@@ -494,7 +494,7 @@ def _list_files(folder: Path) -> set[str]:
 
 
 def _read_checksums(folder: Path, packed: archive.Files | None) -> dict[str, str]:
-    """Return the checksums in a measurement's SHA256SUMS by file name. Raise ResultsError if SHA256SUMS is damaged."""
+    """Return the checksums in an attempt's SHA256SUMS by file name. Raise ResultsError if SHA256SUMS is damaged."""
     lines = _decode(_read_file(folder, packed, SUMS)).splitlines()
     checksums = {}
     for line in lines:
@@ -507,7 +507,7 @@ def _read_checksums(folder: Path, packed: archive.Files | None) -> dict[str, str
 
 
 def _describe_damage(folder: Path, *, missing: Collection[str] = (), changed: Collection[str] = ()) -> str:
-    """Return the error message for a damaged measurement: which files are missing or changed, and what to do.
+    """Return the error message for a damaged attempt: which files are missing or changed, and what to do.
 
     For missing files it also suggests `git add -f`, because a .gitignore rule may have left them out.
     """

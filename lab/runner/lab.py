@@ -60,7 +60,7 @@ class Lab:
         return eviction_threshold.describe(self.kubelet_settings) == ARTICLE_THRESHOLD
 
     def read(self, attempt: Attempt) -> Reading:
-        """Parse an attempt (one stored measurement of a stage), and judge the claims in CLAIM.md against it."""
+        """Parse an attempt, and judge the claims in CLAIM.md against it."""
         if isinstance(self.store, CachedStore):
             return self.store.read(attempt, self.claims, self.experiment)
         return read(attempt, self.claims, self.experiment)
@@ -72,7 +72,7 @@ class Lab:
             self.log(f"{reading.cell.label}: {line}")
 
     def build_grid(self, stages: Sequence[Stage] | None = None) -> ResultGrid[Attempt]:
-        """Return the stored measurements, arranged by node type, Kubernetes version and stage.
+        """Return the attempts, arranged by node type, Kubernetes version and stage.
 
         If ``stages`` is given, the measurements of other stages are left out.
         """
@@ -94,7 +94,7 @@ class Lab:
     def identify_plan(self, stage: Stage, cell: Cell, options: Options) -> Identity:
         """Return the conditions under which a stage would run now: its input hashes, and the node's type and setup.
 
-        The caller compares these with the conditions of a stored measurement, to see if that measurement is up to date.
+        The caller compares these with the conditions of an attempt, to see if that attempt is up to date.
         """
         stamp = self.compute_stamp(stage, cell, options)
         node = self.provider.describe_node()

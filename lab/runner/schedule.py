@@ -57,12 +57,12 @@ def keep_worker_threshold(standings: Sequence[Standing], lab: Lab) -> list[Stand
 
 
 def list_reusable(standings: Sequence[Standing]) -> list[Reading]:
-    """Return the stored measurements that `lab run --missing` reuses instead of measuring again."""
+    """Return the attempts that `lab run --missing` reuses instead of measuring again."""
     return [standing.attempt for standing in standings if standing.attempt and not standing.needs_run]
 
 
 def find_current(plan: Plan, lab: Lab) -> list[Reading]:
-    """Return the stored measurements that are current (up to date), so that a command can reuse them.
+    """Return the attempts that are current (up to date), so that a command can reuse them.
 
     The results that ship with the lab count too. Measurements that the lab took with an earlier method are left out,
     because a difference in method could be mistaken for a difference between Kubernetes versions.

@@ -1,4 +1,4 @@
-"""Read the stand-ins of a stored measurement, and make the verdicts that rest on them UNKNOWN."""
+"""Read the stand-ins of an attempt, and make the verdicts that rest on them UNKNOWN."""
 
 import json
 from collections.abc import Collection, Sequence

@@ -1,10 +1,10 @@
-"""Work out which claims (predictions) CLAIM.md had when an old measurement started.
+"""Work out which claims (predictions) CLAIM.md had when an old attempt started.
 
-A claim gets a verdict only if it was written before the measurement, but storage formats 1 and 2 did not record the
+A claim gets a verdict only if it was written before the attempt, but storage formats 1 and 2 did not record the
 claims. The lab therefore looks them up, for example in the Git history of CLAIM.md. As a last resort, it takes the
-oldest known version of CLAIM.md, unless that is evidently newer than the measurement.
+oldest known version of CLAIM.md, unless that is evidently newer than the attempt.
 
-A stored measurement is never changed, so the answer goes into a ``claims.json`` next to the measurement's folder. If
+An attempt is never changed, so the answer goes into a ``claims.json`` next to the attempt's folder. If
 you delete that file, the lab works out the answer again.
 """
 
@@ -26,14 +26,14 @@ _LATE = (
     "the claim was not committed before this attempt started",
     "the claim was written in this form after the measurement",
 )
-"""The phrases with which an old ``verdict.json`` says that a claim in CLAIM.md was written after the measurement."""
+"""The phrases with which an old ``verdict.json`` says that a claim in CLAIM.md was written after the attempt."""
 
 
 @dataclass(frozen=True, slots=True)
 class PriorClaims:
-    """The hashes of the claims (predictions) that CLAIM.md had when a measurement started.
+    """The hashes of the claims (predictions) that CLAIM.md had when an attempt started.
 
-    ``assumed`` is True if neither the measurement nor the Git history shows what CLAIM.md had at that time. The hashes
+    ``assumed`` is True if neither the attempt nor the Git history shows what CLAIM.md had at that time. The hashes
     are then only a guess.
     """
 
@@ -42,15 +42,15 @@ class PriorClaims:
 
 
 _UNDETERMINED = PriorClaims(frozenset(), assumed=True)
-"""A sentinel that means: nothing is known about which predictions CLAIM.md had when a measurement was made.
+"""A sentinel that means: nothing is known about which predictions CLAIM.md had when an attempt was made.
 
-It is used if the Git history of CLAIM.md begins after the measurement and there is no other evidence. All verdicts of
-that measurement are then UNKNOWN. The sentinel is never written to ``claims.json``.
+It is used if the Git history of CLAIM.md begins after the attempt and there is no other evidence. All verdicts of
+that attempt are then UNKNOWN. The sentinel is never written to ``claims.json``.
 """
 
 
 def find_prior_claims(attempt: Attempt, file: history.ClaimFile) -> PriorClaims:
-    """Return the digests of the claims in CLAIM.md that existed when a stored measurement started. Write nothing."""
+    """Return the digests of the claims in CLAIM.md that existed when an attempt started. Write nothing."""
     if attempt.claim_digests is not None:
         return PriorClaims(attempt.claim_digests)
     current = file.select_digests(attempt.stage, attempt.cell)
@@ -88,7 +88,7 @@ def find_prior_claims(attempt: Attempt, file: history.ClaimFile) -> PriorClaims:
 
 
 def migrate(attempts: Iterable[Attempt], file: history.ClaimFile, *, store_assumed: bool) -> None:
-    """Give each measurement in storage format 1 or 2 a record of the claims that CLAIM.md had at the time.
+    """Give each attempt in storage format 1 or 2 a record of the claims that CLAIM.md had at the time.
 
     These formats lack that record, so the claims are looked up, for example in Git, and written to ``claims.json``. If
     the lookup gives only a guess, the guess is written only with ``store_assumed``.
@@ -100,9 +100,9 @@ def migrate(attempts: Iterable[Attempt], file: history.ClaimFile, *, store_assum
 
 
 def store_prior_claims(attempt: Attempt, prior: PriorClaims) -> None:
-    """Write ``prior``, the claims that CLAIM.md had when a measurement started, to ``claims.json`` beside its folder.
+    """Write ``prior``, the claims that CLAIM.md had when an attempt started, to ``claims.json`` beside its folder.
 
-    Only storage formats 1 and 2 need that file, because later measurements record the claims themselves.
+    Only storage formats 1 and 2 need that file, because later attempts record the claims themselves.
     """
     if attempt.claim_digests is not None or prior is _UNDETERMINED:
         return

@@ -1,4 +1,4 @@
-"""Work out what an attempt (one stored measurement of a stage) measured, and whether two attempts are comparable.
+"""Work out what an attempt measured, and whether two attempts are comparable.
 
 Each of these modules may import only those listed after it: ``stored``, ``compare``, ``node_setup``,
 ``eviction_threshold``.

@@ -1,6 +1,6 @@
-"""The kubelet's hard eviction threshold for ``memory.available``, as a fact about a measurement.
+"""The kubelet's hard eviction threshold for ``memory.available``, as a fact about an attempt.
 
-The lab chooses the threshold unless cases.toml sets ``evictionHard``. Measurements are compared by its value, whoever
+The lab chooses the threshold unless cases.toml sets ``evictionHard``. Attempts are compared by its value, whoever
 chose it. So a result that was measured with the lab's 2Gi stays current if the user then writes ``2Gi`` or ``2048Mi``.
 """
 
@@ -18,7 +18,7 @@ from lab.stages.eviction.threshold import SIGNAL
 
 SETTING = "evictionHard"
 INPUT = f"kubelet/{SETTING}"
-"""The key under which a measurement's stamp has the ``evictionHard`` of cases.toml, if that file sets it."""
+"""The key under which an attempt's stamp has the ``evictionHard`` of cases.toml, if that file sets it."""
 NONE = "none"
 
 
@@ -42,7 +42,7 @@ def describe(config: Mapping[str, Any]) -> str:
 
 
 def read(attempt: Attempt) -> str:
-    """Return the threshold with which the kubelet of a stored measurement started, such as ``2Gi``."""
+    """Return the threshold with which the kubelet of an attempt started, such as ``2Gi``."""
     if INPUT in attempt.stamp.inputs:
         return describe({SETTING: attempt.stamp.inputs[INPUT]})
     config = recorded.read_kubelet_config(attempt)

@@ -1,6 +1,6 @@
 """The node setup: the build of the lab's kernel, the eviction threshold, and whether kube-proxy and CoreDNS ran.
 
-The lab chooses these, and each can affect a measurement. Kubernetes versions that were measured with different
+The lab chooses these, and each can affect an attempt. Kubernetes versions that were measured with different
 setups therefore get separate tables. If a version is measured again with the same files and flags, the newer result
 replaces the older one, whatever its setup.
 """
@@ -17,7 +17,7 @@ NodeSetup = Mapping[str, str]
 
 KERNEL = "kernel"
 SERVICES = "services"
-"""The dictionary key under which a measurement records whether its node ran kube-proxy and CoreDNS."""
+"""The dictionary key under which an attempt records whether its node ran kube-proxy and CoreDNS."""
 THRESHOLD = "eviction_threshold"
 SUBJECTS = {KERNEL: "the kernel was", SERVICES: "Services were", THRESHOLD: "the eviction threshold was"}
 ABSENT = {KERNEL: "not the lab's own", SERVICES: "not running", THRESHOLD: "not recorded"}
@@ -42,7 +42,7 @@ def describe(
 
 
 def read(attempt: Attempt) -> dict[str, str]:
-    """Return the setup of a stored measurement's node, such as ``{"eviction_threshold": "2Gi"}``."""
+    """Return the setup of an attempt's node, such as ``{"eviction_threshold": "2Gi"}``."""
     environment = attempt.environment
     is_own_kernel = environment.must_agree.get("engine") == "user-mode"
     release = environment.shown.get("kernel", "unknown") if is_own_kernel else ""

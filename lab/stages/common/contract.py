@@ -1,7 +1,7 @@
 """The interface of a stage, which is one kind of measurement, such as ``cpu`` or ``quota``.
 
 Only ``Stage.collect`` does I/O. It saves the raw output unparsed, so the lab can later check an edited claim in
-CLAIM.md against a stored measurement, without a node.
+CLAIM.md against an attempt, without a node.
 """
 
 from collections.abc import Callable, Mapping, Sequence, Set
@@ -77,7 +77,7 @@ class Stage[ObservationT = Any](StagePods):
 
     A stage needs ``name``, ``pods`` and the required fields below. All other fields have defaults.
 
-    An *attempt* is one stored measurement of a stage. The *observation* is an attempt's raw output as ``parse`` returns
+    The *observation* is an attempt's raw output as ``parse`` returns
     it. The *stamp* holds the hashes of an attempt's inputs: reports do not mix attempts with different stamps.
     """
 

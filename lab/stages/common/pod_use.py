@@ -63,7 +63,7 @@ deleted". A step that stored no output has no entry.
 class PodUse:
     """How a stage selects, changes and names the pods that it measures.
 
-    The functions named ``read_*`` describe a stored measurement. They get its raw output instead of the experiment,
+    The functions named ``read_*`` describe an attempt. They get its raw output instead of the experiment,
     whose files may have been edited since.
     """
 
@@ -106,15 +106,15 @@ class PodUse:
     and the list's name. None means that the list has no special names.
     """
     read_pods: Callable[[Raw, Mapping[str, Any]], Collection[str] | None] = lambda raw, view: view.get("pods")
-    """Returns the names of the pods in a stored measurement, as CLAIM.md spells them, or None if they are unknown."""
+    """Returns the names of the pods in an attempt, as CLAIM.md spells them, or None if they are unknown."""
     read_containers: Callable[[Raw], Collection[str]] = lambda raw: ()
-    """Returns the names of all containers in a stored measurement, such as ``web/app`` for container app in pod web.
+    """Returns the names of all containers in an attempt, such as ``web/app`` for container app in pod web.
 
     If cases.toml gives the pod a namespace, a name starts with the namespace, as in ``kube-system/dns/app``. The
     result list ``killed_containers`` uses the same names.
     """
     read_absences: Callable[[Raw, Any], Absences] = lambda raw, observation: {}
-    """Returns the pods that did not run during each step of a stored measurement, with the reasons.
+    """Returns the pods that did not run during each step of an attempt, with the reasons.
 
     A step is an entry of ``[[steps]]`` in cases.toml. An example of a reason is "it had been deleted".
     """
@@ -129,7 +129,7 @@ class PodUse:
     A verdict that such an addition affected is UNKNOWN.
     """
     read_states: Callable[[Raw, Any], States] = lambda raw, observation: {}
-    """Returns the state of the pods at each moment of a stored measurement. Without it, all count as running."""
+    """Returns the state of the pods at each moment of an attempt. Without it, all count as running."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
