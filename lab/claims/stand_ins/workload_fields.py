@@ -46,7 +46,7 @@ class ControlledPod:
     @property
     def is_lost(self) -> bool:
         """Whether it has failed, or something other than a ``delete`` step has deleted it."""
-        return self.state.is_stopping or self.state.phase == "Failed"
+        return self.state.is_stopping or self.state.is_failing
 
     def get_number(self, field: str) -> int | None:
         """Return an integer of the spec, or None if it is not set."""

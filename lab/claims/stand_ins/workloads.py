@@ -13,6 +13,7 @@ from lab.experiment.substitution import values
 from lab.experiment.substitution.decisions import Decision
 from lab.experiment.substitution.pod_state import PodState
 from lab.manifest.workloads import get_mapping
+from lab.rules.messages import QUOTA_FIGURES
 from lab.stages.common.pod_use import Addition
 
 FAILED = "Failed"
@@ -20,12 +21,16 @@ _WHILE_IT_RUNS = values.OUTCOME | values.COMMAND | values.SHUTDOWN | values.USAG
 _AS_VICTIM = values.OOM_KILLS | values.EVICTIONS | {"step.preempted"}
 _AT_REPLACEMENT = values.EXISTENCE | (values.READINESS - {"pod.events"})
 _AFTER_REPLACEMENT = _AT_REPLACEMENT | values.RESTARTS | values.STARTED | values.COMMAND | {"pod.phase", "pod.resize"}
+_RETRY = Decision(
+    values=values.EXISTENCE, action="runs no controller that would submit {pods} again", remedy=KEEP_A_CLUSTER
+)
 
 
 def list_additions(written: Written, moments: Sequence[Moment]) -> Iterator[Addition]:
     """Yield what the missing controllers of the workloads decide, from the moment at which each would have acted."""
     workloads = {name: pod for name, pod in written.pods.items() if len(pod.kinds) > 1}
     yield from _list_unclassified(workloads, moments)
+    yield from _list_retries(workloads, written, moments)
     acted: dict[str, tuple[Rule, Moment]] = {}
     deleted: set[str] = set()
     for moment in moments:
@@ -63,10 +68,25 @@ def _list_unclassified(workloads: Mapping[str, WrittenPod], moments: Sequence[Mo
         if moments and not any(name in moment.state.pods for moment in moments):
             continue
         for kind, spec in workload.specs.items():
-            for field in sorted(spec.keys() - FIELDS[kind].keys() if kind in FIELDS else ()):
+            for field in sorted(spec.keys() - FIELDS[kind].keys()):
                 action = f"does not know what `{field}` does to {{pods}}"
                 decision = Decision(values=values.OF_POD, action=action, remedy=KEEP_A_CLUSTER)
                 yield Addition(decision=decision, pods=[name])
+
+
+def _list_retries(workloads: Collection[str], written: Written, moments: Sequence[Moment]) -> Iterator[Addition]:
+    """A controller submits a refused pod again and again, which can succeed once the cause of the refusal changes."""
+    for refusal in (moment for moment in moments if moment.state.is_refused):
+        is_for_quota = bool(QUOTA_FIGURES.search(refusal.state.message))
+        holders = [name for name, pod in refusal.state.pods.items() if is_for_quota and not pod.has_ended]
+        refused = {name for name in refusal.arrivals if name in workloads and name not in refusal.state.pods}
+        has_changed = False
+        for later in moments[refusal.number + 1 :]:
+            named = {*to_tuple(later.step.get("apply")), *to_tuple(later.step.get("delete"))}
+            refused -= named
+            has_changed |= bool(named - written.pods.keys()) or "object" in get_mapping(later.step, "patch")
+            has_changed |= any(name not in later.state.pods or later.state.pods[name].has_ended for name in holders)
+            yield later.doubt(_RETRY, sorted(refused) if has_changed else ())
 
 
 def _find_rule(name: str, workload: WrittenPod, moment: Moment) -> Rule | None:

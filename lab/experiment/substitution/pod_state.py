@@ -43,6 +43,8 @@ class PodState:
     """Whether an earlier pod of this name has run, whose data a persistent volume would have kept."""
     phase: str | None = None
     """That of its last status; None before it was measured."""
+    is_failing: bool = False
+    """Whether that phase is Failed, or is about to be after an eviction or the end of its containers."""
     restarts: int = 0
     created_s: float = 0.0
     """When it was created, on the node's clock."""

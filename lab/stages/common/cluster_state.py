@@ -10,7 +10,7 @@ from lab.core.model import JSON
 from lab.experiment.substitution.pod_state import NODE_LABELS, PodState
 from lab.manifest.workloads import get_mapping
 from lab.parsers.pods import Container, ListedPod, parse_pod_list
-from lab.rules.expected import INIT
+from lab.rules.expected import INIT, REGULAR_CONTAINER
 from lab.rules.statuses import OOM_KILLED
 
 _STOPPED = ("Evicted", "Preempting", "Terminated")
@@ -81,9 +81,18 @@ def _read_pod(pod: ListedPod, node_labels: Mapping[str, str]) -> PodState:
         is_stopping=is_deleted,
         may_linger=is_deleted,
         phase=status.phase,
+        is_failing=status.phase == "Failed" or (status.is_phase_outdated(pod.spec) and _has_last_error(pod)),
         restarts=status.restarts,
         created_s=_read_time_s(pod.item["metadata"].get("creationTimestamp")),
         ended_s=_find_end_s(pod) if status.is_finished else None,
+    )
+
+
+def _has_last_error(pod: ListedPod) -> bool:
+    return any(
+        container.status.last_termination.exit_code
+        for container in pod.containers
+        if container.kind == REGULAR_CONTAINER
     )
 
 

@@ -123,6 +123,7 @@ def _add_step(pod: PodState, name: str, step: StepResult, has_pressure: bool) ->
         has_reached_pod_limit=any(event.limit is Limit.POD for event in kills),
         exited=pod.exited | {event.container for event in kills},
         was_displaced=pod.was_displaced or (has_pressure and bool(kinds & {Kind.EVICTING, Kind.OOM_KILL})),
+        is_failing=pod.is_failing or Kind.EVICTING in kinds,
         is_preempted=Kind.PREEMPTED in kinds,
         has_failed_command=command is not None and bool(command.exit_code or command.error_output),
     )

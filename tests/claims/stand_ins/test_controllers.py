@@ -1,5 +1,6 @@
 """A doubt begins when a controller or a default kubelet would have acted, and not before."""
 
+import json
 from dataclasses import replace
 
 import pytest
@@ -13,13 +14,14 @@ from lab.core.reads import Read
 from lab.parsers.kubelet_log import find_pressure_s
 from lab.runner.claim_check import list_warnings
 from lab.stages import by_name
+from lab.stages.common.cluster_state import read_state
 from lab.workload_stages.steps.states import is_short_of_disk
 from tests.claims.stand_ins.test_omissions import build_deployment, build_quota, load
 
 STAGE = by_name["steps"]
 START_S = 1000.0
-EVICTED = {"phase": "Failed", "has_ended": True, "ended_s": START_S + 10}
-SUCCEEDED = {**EVICTED, "phase": "Succeeded"}
+EVICTED = {"phase": "Failed", "is_failing": True, "has_ended": True, "ended_s": START_S + 10}
+SUCCEEDED = {**EVICTED, "phase": "Succeeded", "is_failing": False}
 GONE = {"has_ended": True, "is_stopping": True}
 PREEMPTED = {**GONE, "is_preempted": True}
 PENDING = {"phase": "Pending", "is_on_node": False}
@@ -59,6 +61,7 @@ def build_claim(expression):
 
 
 TEMPLATE = build_deployment("web")["spec"]["template"]
+OVER_QUOTA = "exceeded quota: team, requested: pods=1, used: pods=1, limited: pods=1"
 WAIT = 'wait = "20 s"'
 ONE_POD = format_steps('apply = "web"', WAIT, WAIT)
 
@@ -70,7 +73,7 @@ def doubt(tmp_path):
     ``pods`` has the changes of a pod from a step on, by ``STEP.POD``, and ``node`` those of one step's state.
     """
 
-    def doubt(expression, objects, cases=ONE_POD, pods=(), node=()):
+    def doubt(expression, objects, cases=ONE_POD, pods=(), node=(), refused=()):
         planned = plan_stand_ins(STAGE, load(tmp_path, objects, cases), has_article_threshold=False)
         states = {}
         changes = {}
@@ -82,6 +85,7 @@ def doubt(tmp_path):
             }
             fields = {"time_s": START_S + 20 * number, "conditions": set(), "pressure_seen_s": {}}
             fields["allocatable"] = {**state.allocatable, "pods": 110}
+            measured = {name: pod for name, pod in measured.items() if name not in refused}
             states[step] = replace(state, pods=measured, **fields | dict(node).get(step, {}))
         claim = build_claim(expression)
         reads = Walk(claim, STAGE.record.describe({})).reads
@@ -157,6 +161,37 @@ def test_a_step_that_deletes_a_workload_ends_the_doubt(doubt):
     for step in "cd":
         assert doubt(f"'web' in steps.{step}.pods", [build_deployment("web")], cases) == ""
         assert doubt(f"'web' in steps.{step}.pods", [build_job(suspend=True)], cases) == ""
+
+
+@pytest.mark.parametrize(
+    ("message", "action", "is_decided"),
+    [
+        (OVER_QUOTA, 'delete = "web"', True),
+        (OVER_QUOTA, WAIT, False),
+        (OVER_QUOTA, 'delete = ["web", "late"]', False),
+        ("violates PodSecurity", 'delete = "web"', False),
+        ("violates PodSecurity", 'patch = { object = "namespace/lab", body = {} }', True),
+    ],
+)
+def test_a_refused_pod_is_submitted_again_once_the_cause_can_have_ended(doubt, message, action, is_decided):
+    objects = [build_deployment("web"), build_deployment("late")]
+    cases = format_steps('apply = "web"', 'apply = "late"', action)
+    node = {"b": {"is_refused": True, "message": message}}
+    assert doubt("'late' in steps.b.pods", objects, cases, node=node, refused=["late"]) == ""
+    assert ("late again" in doubt("'late' in steps.c.pods", objects, cases, node=node, refused=["late"])) == is_decided
+
+
+@pytest.mark.parametrize(
+    ("policy", "code", "is_failing"), [("Never", 137, True), ("Never", 0, False), ("Always", 137, False)]
+)
+def test_a_pod_fails_before_its_phase_says_so(policy, code, is_failing):
+    container = {"name": "app", "restartCount": 0, "state": {"terminated": {"exitCode": code, "containerID": "c://1"}}}
+    pod = {
+        "metadata": {"name": "web", "namespace": "lab", "uid": "1"},
+        "spec": {"restartPolicy": policy, "containers": [{"name": "app"}]},
+        "status": {"phase": "Running", "containerStatuses": [container]},
+    }
+    assert read_state(json.dumps({"items": [pod]})).pods["web"].is_failing == is_failing
 
 
 def test_a_pod_that_loses_its_label_is_replaced(doubt):
