@@ -104,6 +104,8 @@ AREAS = {
     "stand-ins": (
         {
             **{f"lab.claims.stand_ins.{name}": ["*"] for name in ("doubts", "sources", "room", "webhooks")},
+            **{f"lab.claims.stand_ins.{name}": ["*"] for name in ("workloads", "workload_fields", "kubelet_settings")},
+            **{f"lab.claims.stand_ins.{name}": ["*"] for name in ("demands", "budgets", "volume_claims")},
             "lab.claims.walk": ["*"],
             "lab.experiment.substitution.edited": ["*"],
             "lab.experiment.substitution.records": ["*"],

@@ -65,12 +65,28 @@ FIELDS = {
     "needless": control("Job", "absent", pods=0, fields={"completions": 0}),
     "queued": control("Job", "absent", pods=0, fields={"managedBy": "example.com/queue"}),
     "exhausted": control(
-        "Job", "removed", CRASHING, pods=0, fields={"backoffLimit": 1}, spec={"restartPolicy": "OnFailure"}
+        "Job",
+        "removed",
+        CRASHING,
+        pods=0,
+        removed_when="restarted",
+        fields={"backoffLimit": 1},
+        spec={"restartPolicy": "OnFailure"},
     ),
-    "expiring": control("Job", "removed", SUCCEEDING, pods=0, fields={"ttlSecondsAfterFinished": 0}),
-    "forgotten": control("CronJob", "removed", SUCCEEDING, pods=0, fields={"successfulJobsHistoryLimit": 0}),
+    "expiring": control(
+        "Job", "removed", SUCCEEDING, pods=0, removed_when="Succeeded", fields={"ttlSecondsAfterFinished": 0}
+    ),
+    "forgotten": control(
+        "CronJob", "removed", SUCCEEDING, pods=0, removed_when="Succeeded", fields={"successfulJobsHistoryLimit": 0}
+    ),
     "hushed": control(
-        "CronJob", "removed", CRASHING, pods=0, fields={"failedJobsHistoryLimit": 0}, job_fields={"backoffLimit": 0}
+        "CronJob",
+        "removed",
+        CRASHING,
+        pods=0,
+        removed_when="Failed",
+        fields={"failedJobsHistoryLimit": 0},
+        job_fields={"backoffLimit": 0},
     ),
     "retried": control("Job", "failed", CRASHING, pods=2, fields={"backoffLimit": 1, "podFailurePolicy": RETRY}),
     "indexed": control("Job", "failed", CRASHING, pods=2, fields={**INDEXED, "backoffLimitPerIndex": 1}),
@@ -118,7 +134,7 @@ SCENES = [
     {
         "returning": control("Deployment", "ready", request("1200m"), first_state="ready"),
         "urgent": control(
-            "Job", "finished", request("1200m") | SUCCEEDING, **prioritize(1000) | {"first_state": "finished"}
+            "Job", "finished", request("1200m") | SUCCEEDING, **prioritize(900) | {"first_state": "finished"}
         ),
         "follower": control("Deployment", "ready", **prioritize(10)),
     },
@@ -134,5 +150,7 @@ def build_application(name, traits):
 def generate(seed):
     """Return two applications with all fields between them, and one for each scene."""
     keys = random.Random(seed).sample(sorted(FIELDS), len(FIELDS))
+    # Each gets its share of the ordinary workloads.
+    keys.sort(key=lambda key: FIELDS[key].pods == 1)
     halves = [{key: FIELDS[key] for key in keys[start::2]} for start in (0, 1)]
     return [build_application(f"c{number}", traits) for number, traits in enumerate(halves + SCENES)]

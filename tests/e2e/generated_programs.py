@@ -39,6 +39,8 @@ class Trait:
     """How many pods a plain cluster has of each replica, at least. They include those that it has replaced."""
     first_state: str = ""
     """The state that it must reach before the next workload is created."""
+    removed_when: str = ""
+    """The condition of a step at which its controller removes the pod, such as ``Succeeded``."""
     is_relabelled: bool = False
 
 

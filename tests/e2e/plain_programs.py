@@ -63,8 +63,8 @@ def wait_for_states(cluster, application, states, errors):
     def list_pending():
         listed = list_objects(cluster, "pods")
         events = list_objects(cluster, "events")
-        failures = " ".join(get_name(event) for event in events if event["reason"] == "FailedCreate")
-        created = " ".join(event["message"] for event in events if event["message"].startswith("Created pod"))
+        failures = " ".join(get_name(event) for event in events if event.get("reason") == "FailedCreate")
+        created = " ".join(event["message"] for event in events if event.get("reason") == "SuccessfulCreate")
         pending = {}
         for name, wanted in states.items():
             trait = application.traits[name]

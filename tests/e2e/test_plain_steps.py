@@ -136,7 +136,9 @@ def write_application(path, application, values, *, real_images, has_loads=False
     traits = {name: trait for name, trait in application.traits.items() if not (real_images and trait.needs_lab_image)}
     steps = [step for name, trait in traits.items() for step in list_trait_steps(name, trait)]
     for name, trait in traits.items():
-        state = {"restarted": "restarted", "finished": "Succeeded", "failed": "Failed"}.get(trait.state)
+        state = {"restarted": "restarted", "finished": "Succeeded", "failed": "Failed"}.get(
+            trait.state, trait.removed_when
+        )
         if state and real_images:
             steps.append(f'{{ name = "{name}-state", wait = "pod {name} {state}" }}')
     steps.append('{ name = "look", wait = "15 s" }')
