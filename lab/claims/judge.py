@@ -156,7 +156,7 @@ def _allow_for(disturbance: Disturbance, judgement: Judgement, verdicts: set[Ver
         return add_warning(judgement, warning) if disturbance.is_severe else judgement
     warning = f"{disturbance.cause}, which can decide this claim: {disturbance.remedy}"
     always_passes = {judgement.verdict, *verdicts} <= {Verdict.HELD, Verdict.MISSED}
-    if always_passes or disturbance.keeps_verdicts:
+    if always_passes:
         return add_warning(judgement, warning)
     return replace(judgement, verdict=Verdict.UNKNOWN, reason=warning)
 

@@ -58,11 +58,6 @@ class Disturbance[ObservationT = Any]:
     cause: str
     remedy: str
     alternatives: Sequence[ObservationT]
-    keeps_verdicts: bool = False
-    """True for results from old releases of the lab, whose verdicts must not change now.
-
-    If a claim passes on some of the ``alternatives`` and fails on others, it then gets a warning instead of UNKNOWN.
-    """
     is_severe: bool = False
     """Whether the disturbance is so serious that all verdicts of the stage get a warning.
 

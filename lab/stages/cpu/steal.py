@@ -48,7 +48,6 @@ def find_disturbance(shares: Shares) -> Disturbance[Shares] | None:
         cause="; ".join(part.name_round(describe_pod_steal(part)) for part in stolen),
         remedy=find_provider(shares.provider).steal_remedy,
         alternatives=[replace(first, further=tuple(further)) for first, *further in alternatives],
-        keeps_verdicts=stolen[0].max_steal_difference is None,
         is_severe=any(compute_steal_difference(group_steal(part)) > MAX_STEAL_DIFFERENCE for part in stolen),
     )
 
