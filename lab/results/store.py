@@ -41,6 +41,11 @@ from lab.results import archive, reference
 
 FORMAT = 3
 """The version of the format in which new attempts are stored. Older formats remain readable."""
+SOURCES = "sources"
+"""The key in ``Attempt.extra`` for the hash of the experiment's ``manifests/``."""
+REVISION = "revision"
+"""The key in ``Attempt.extra`` for a counter of the lab's changes, which the ``version`` of each stage has replaced."""
+FROZEN_REVISION = 16
 SUMS = "SHA256SUMS"
 GITIGNORE = ".gitignore"
 """The file in each attempt's folder that makes Git commit the whole attempt.

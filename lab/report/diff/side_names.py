@@ -1,7 +1,7 @@
 """Resolve the two arguments of `lab diff` to sides."""
 
 import shlex
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 from itertools import product
 from pathlib import Path
@@ -13,9 +13,9 @@ from lab.kubernetes.binaries.cell_names import is_build_folder, list_named_cells
 from lab.report.analysis import Analysis
 from lab.report.changes.sides import Side, build_side, load_published
 from lab.report.diff.cell_pairs import has_only_shared, pair_cells
-from lab.results.choice import get_sort_key, rank
+from lab.results.choice import Facts, get_sort_key, rank
 
-Option = tuple[Side, Mapping[str, str]]
+Option = tuple[Side, Facts]
 """What a name can stand for, and its environment."""
 
 
@@ -62,7 +62,7 @@ def _rank_environment(analysis: Analysis) -> tuple[object, ...]:
 def _list_options(name: str, results: Path, read: Callable[[Path], Sequence[Analysis]]) -> list[Option]:
     """Return what a name can stand for, the newest first."""
     if name.endswith(".toml"):
-        return [(load_published(Path(name)), {})]
+        return [(load_published(Path(name)), frozendict())]
     folder, selector = _split_folder(name)
     analyses = sorted(read(Path(folder) if folder else results), key=_rank_environment)
     if of_run := [analysis.group.facts for analysis in analyses if _has_run(analysis, selector)]:

@@ -8,8 +8,7 @@ from lab.core.model import Stamp, sha256_text
 from lab.experiment.cases import HELPERS
 from lab.experiment.model import Experiment
 from lab.experiment.templates import TEMPLATES
-from lab.results.identity.compare import FROZEN_REVISION, REVISION, SOURCES
-from lab.results.store import Attempt
+from lab.results.store import FROZEN_REVISION, REVISION, SOURCES, Attempt
 from lab.stages.common.admissions.records import ADMISSION_PREFIX
 
 _ARTICLE_STAGES = ("class", "kernel", "quota", "cpu", "eviction", "eviction-priority")
