@@ -69,7 +69,7 @@ def _list_options(name: str, results: Path, read: Callable[[Path], Sequence[Anal
         analyses = [analysis for analysis in analyses if analysis.group.facts == of_run[0]]
         selector = ""
     named = list_named_cells(selector, _list_cells(analyses)) if selector else []
-    options = []
+    options: list[Option] = []
     for first in analyses:
         if first.group.is_superseded:
             continue
