@@ -1,13 +1,13 @@
 """The status of a pod or node of the lab's cluster, decoded once into typed records."""
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from typing import Any
 
 from msgspec import Struct, ValidationError, convert, field, structs
 
 from lab.core.model import JSON, ParseError
 from lab.rules.pods import will_restart
-from lab.rules.statuses import Termination, count_restarts, is_stopped_by_deletion
+from lab.rules.statuses import SIGKILL_EXIT_CODE, Termination, count_restarts, is_stopped_by_deletion
 
 ABSENT = "absent"
 """The phase of a pod or node that does not exist."""
@@ -194,11 +194,19 @@ class Status(_Record, frozen=True):
         ended = self.containers.get(container["name"], NOT_CREATED).state.terminated
         return ended is not None and not will_restart(container, spec, ended.exit_code, is_init=False)
 
-    def is_phase_outdated(self, spec: Mapping[str, Any]) -> bool:
-        """Return whether all containers have ended for good. The kubelet sets the last phase seconds after that."""
-        if self.phase != "Running" or any(container.is_running for container in self.containers.values()):
+    def is_phase_outdated(self, spec: Mapping[str, Any], killed: Collection[str] = ()) -> bool:
+        """Return whether all containers have ended for good. The kubelet sets the last phase seconds after that.
+
+        ``killed`` are the containers that the kernel has ended, which the status may still show as running.
+        """
+        if self.is_finished or any(item.is_running and name not in killed for name, item in self.containers.items()):
             return False
-        return all(self.has_ended(container, spec) for container in spec["containers"])
+        return all(
+            not will_restart(container, spec, SIGKILL_EXIT_CODE, is_init=False)
+            if container["name"] in killed
+            else self.has_ended(container, spec)
+            for container in spec["containers"]
+        )
 
     def find(self, condition: str) -> Condition:
         """Return a condition; an empty one if it is absent."""

@@ -31,6 +31,8 @@ _PROCESS = re.compile(r",task=(.*),pid=\d+")
 _LIMITED_CGROUP = re.compile(r"oom_memcg=([^,]*)")
 _CONTAINER_ID = re.compile(r"[0-9a-f]{64}")
 _POD_UID = re.compile(r"pod[0-9a-f_]{36}")
+GROUP_KILL = re.compile(r"Tasks in \S*?([0-9a-f]{64})\S* are going to be killed")
+"""Matches an OOM kill of a whole container. With ``singleProcessOOMKill``, the container keeps running."""
 _KERNEL_TIME = re.compile(r"\d{10}\.\d+")
 PROBE_KILL_S = 10
 """The longest time between a failed probe and a kill that is attributed to it."""
@@ -101,6 +103,8 @@ class Event:
     """None if the kernel has not logged the kill."""
     process: str = ""
     """The name of the process that the kernel chose to kill."""
+    is_group_kill: bool = False
+    """Whether it has killed all other processes of the container too."""
     source: RawLine = ""
 
     @property
@@ -335,6 +339,7 @@ class Timeline:
     def _read_kernel_log(self, log: File, pods: Sequence[ListedPod]) -> Iterator[Event]:
         """Yield every killed process."""
         file, text = log
+        ended_ids = set(GROUP_KILL.findall(text))
         for number, line in enumerate(text.splitlines(), start=1):
             if OOM_KILL_MARK not in line:
                 continue
@@ -353,7 +358,13 @@ class Timeline:
             uid = escaped_uid.replace("_", "-")
             container = self._name_victim(uid, container_id, pods)
             pod = self._names.get(uid, escaped_uid)
-            yield event(pod=pod, uid=uid, container=container, container_id=container_id or "")
+            yield event(
+                pod=pod,
+                uid=uid,
+                container=container,
+                container_id=container_id or "",
+                is_group_kill=container_id in ended_ids,
+            )
 
     def _name_victim(self, uid: str, container_id: str | None, pods: Sequence[ListedPod]) -> str:
         """Return the name of a killed container. A status has only its last two IDs, so older ones go by restarts."""

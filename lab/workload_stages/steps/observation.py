@@ -74,6 +74,12 @@ class PodSnapshot:
         return _find_container_starvation(self.containers)
 
     @property
+    def is_phase_outdated(self) -> bool:
+        """Whether its containers have all ended for good, although its phase does not say so yet."""
+        killed = [kill.container for kill in self.ending.oom_kills if kill.is_group_kill]
+        return self.listed.status.is_phase_outdated(self.listed.spec, killed)
+
+    @property
     def incarnation(self) -> tuple[str, int]:
         """A value that changes on a restart or recreation. A kubelet upgrade can change the UID of a static pod."""
         return self.listed.uid, self.listed.status.restarts

@@ -44,7 +44,7 @@ def describe_state(pod: PodSnapshot) -> str:
     status = pod.listed.status
     if status.phase == "Pending" and not pod.listed.spec.get("nodeName"):
         return "Pending, not scheduled"
-    if status.is_phase_outdated(pod.listed.spec):
+    if pod.is_phase_outdated:
         return "ended"
     return format_known(status.reason or status.phase)
 

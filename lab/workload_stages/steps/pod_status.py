@@ -38,12 +38,12 @@ def describe_type(name: str) -> Shape:
     return ApiShape({key: describe_type(field_type) for key, field_type in fields.items()})
 
 
-def view_status(pod: ListedPod, reader: TextReader) -> ApiObject | None:
+def view_status(pod: ListedPod, reader: TextReader, *, is_phase_outdated: bool) -> ApiObject | None:
     """Return the status, or None if the pod was stored without one."""
     status = get_mapping(pod.item, "status")
     if not status:
         return None
-    if pod.status.is_phase_outdated(pod.spec):
+    if is_phase_outdated:
         status = {**status, "phase": OUTDATED_PHASE}
     converter = _Converter(reader, _list_resource_names(pod.spec))
     return converter.convert_object(status, POD_STATUS)

@@ -158,7 +158,7 @@ def _describe_event(event: Event) -> str:
 def _iter_state(row: tuple[str, str], pod: PodSnapshot, *, names_containers: bool) -> Iterator[Entry]:
     listed = pod.listed
     status = listed.status
-    state = "ended" if status.is_phase_outdated(listed.spec) else format_known(status.reason or status.phase)
+    state = "ended" if pod.is_phase_outdated else format_known(status.reason or status.phase)
     show = partial(Shown, listed.name, step=row[0])
     yield Entry(row, state, "State", is_default=state == "Running", shows=show(("phase", "reason", "status.phase")))
     is_unready = state == "Running" and status.is_ready is False

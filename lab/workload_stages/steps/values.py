@@ -57,7 +57,7 @@ def _check_starvation(pod: PodSnapshot) -> UnknownPart | None:
 
 
 def _check_phase(pod: PodSnapshot) -> UnknownPart | None:
-    return OUTDATED_PHASE if pod.listed.status.is_phase_outdated(pod.listed.spec) else _check_starvation(pod)
+    return OUTDATED_PHASE if pod.is_phase_outdated else _check_starvation(pod)
 
 
 def _check_status(pod: PodSnapshot) -> UnknownPart | None:
@@ -293,7 +293,7 @@ POD = Record[PodSnapshot](
         Alias(
             Field(
                 "status",
-                lambda pod: view_status(pod.listed, pod.reader),
+                lambda pod: view_status(pod.listed, pod.reader, is_phase_outdated=pod.is_phase_outdated),
                 shape=lambda keys: describe_type(POD_STATUS),
                 why_unknown=_check_status,
             )

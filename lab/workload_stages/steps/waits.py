@@ -13,11 +13,10 @@ from lab.nodes.host import Deadline
 from lab.nodes.journal import JournalPosition
 from lab.parsers.kubelet_log import MARKS, parse_events, select_lines
 from lab.stages.common.collecting.context import StageContext, poll
+from lab.workload_stages.pod_history.timeline import GROUP_KILL
 from lab.workload_stages.steps.settling import SettleWatch
 
 SETTLED = "settled"
-ENDED = re.compile(r"Tasks in \S*?([0-9a-f]{64})\S* are going to be killed")
-"""Matches an OOM kill of a whole container. With ``singleProcessOOMKill``, the container keeps running."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -97,7 +96,7 @@ def _probe_kills(ctx: StageContext, args: tuple[str, ...], before: Baseline) -> 
     if killed < wanted:
         return False, state
     # The pod status reports a terminated container a few seconds late.
-    late = _list_pods_running(ctx, set(ENDED.findall(log)))
+    late = _list_pods_running(ctx, set(GROUP_KILL.findall(log)))
     for name in late:
         state += f", {name} is still reported as running"
     return not late, state

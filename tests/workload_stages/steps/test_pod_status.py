@@ -73,6 +73,22 @@ def test_the_phase_is_unknown_between_the_last_exit_and_its_update(value, policy
     assert ("before the kubelet had updated it" in judgement.reason) == (verdict is Verdict.UNKNOWN)
 
 
+@pytest.mark.parametrize(("is_group_kill", "verdict"), [(True, Verdict.UNKNOWN), (False, Verdict.HELD)])
+def test_the_phase_is_unknown_if_only_the_kernel_has_reported_the_end(is_group_kill, verdict):
+    raw = dict(RAW)
+    edit_pod(raw, "2-pods.json", "batch", {"spec.restartPolicy": "Never"})
+    (pod,) = [item for item in json.loads(raw["2-pods.json"])["items"] if item["metadata"]["name"] == "batch"]
+    uid = pod["metadata"]["uid"].replace("-", "_")
+    container_id = pod["status"]["containerStatuses"][0]["containerID"].removeprefix("containerd://")
+    cgroup = f"/kubepods.slice/kubepods-pod{uid}.slice/cri-containerd-{container_id}.scope"
+    lines = [f"oom-kill:constraint=CONSTRAINT_MEMCG,oom_memcg={cgroup},task_memcg={cgroup},task=dd,pid=9,uid=0"]
+    if is_group_kill:
+        lines.append(f"Tasks in {cgroup} are going to be killed due to memory.oom.group set")
+    raw["2-kernel.log"] = "\n".join(lines)
+
+    assert judge("'batch' in steps.loop.killed and steps.loop.pods.batch.phase == 'Running'", raw).verdict is verdict
+
+
 def test_the_verdict_names_the_absent_key():
     judgement = judge("'cpu' in STATUS.resources.limits")
 
