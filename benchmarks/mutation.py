@@ -64,8 +64,9 @@ AREAS = {
     ),
     "reader": (
         {
-            **{f"labtools.reader.{name}_parts": ["*"] for name in ("build", "chart", "file")},
+            **{f"labtools.reader.{name}_parts": ["*"] for name in ("build", "chart")},
             **{f"labtools.reader.{name}": ["*"] for name in ("chart_files", "charts", "listing", "objects", "values")},
+            **{f"labtools.reader.{name}": ["*"] for name in ("stream", "kept", "chart_gaps")},
             "labtools.gitops.helmfiles": ["*"],
         },
         ["tests/labtools/reader", "tests/labtools/check/test_reading.py", "tests/labtools/check/test_verdict.py"],

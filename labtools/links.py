@@ -13,50 +13,73 @@ from lab.core import texts
 from lab.core.texts import UnreadableText, format_file_name
 
 _GIT = ".git"
-_named_paths: set[Path] = set()
-"""The real paths that the command line names. A process runs one command."""
-_named_links: set[Path] = set()
-"""The links on the way to them."""
 
 
-def allow(paths: Iterable[str]) -> None:
-    """Record paths that the user has named, or that the lab has written. They are read wherever they lead."""
-    for path in paths:
-        if path != "-":
-            _named_paths.add(Path(os.path.realpath(path)))
-            _named_links.update(_list_links(path))
+class LinkRule:
+    """The rule for a command line with some ``named`` paths. Those are read wherever they lead."""
+
+    def __init__(self, named: Iterable[str] = ()) -> None:
+        paths = [path for path in named if path != "-"]
+        self._named_paths = {Path(os.path.realpath(path)) for path in paths}
+        self._named_links = {link for path in paths for link in _list_links(path)}
+
+    def find_leaving_link(self, path: str | Path) -> str | None:
+        """Return the link through which a path leaves the input, if there is one."""
+        for link in _list_links(path):
+            if link not in self._named_links and not (self._may_reach(link, link) and self._may_reach(link, path)):
+                return _name_briefly(link)
+        return None
+
+    def search_folder(self, folder: str, is_ignored: Callable[[str], bool] = lambda path: False) -> str | None:
+        """Return a link that leaves the input from anywhere in a directory, following the other links as helm does."""
+        if link := self.find_leaving_link(folder):
+            return link
+        visited = set()
+        for directory, folders, files in os.walk(folder, followlinks=True):
+            if os.path.realpath(directory) in visited:
+                folders.clear()
+                continue
+            visited.add(os.path.realpath(directory))
+            for name in sorted([*folders, *files]):
+                path = os.path.join(directory, name)
+                is_suspect = os.path.islink(path) or is_git(name)
+                if is_suspect and (link := self.find_leaving_link(path)) and not is_ignored(path):
+                    return link
+            folders[:] = [name for name in folders if not (is_git(name) or is_ignored(os.path.join(directory, name)))]
+        return None
+
+    def find_git_path(self, path: str) -> str | None:
+        """Return the name of a path that leads into ``.git`` without any link, unless the command line names it."""
+        is_in_git = any(map(is_git, Path(path).parts)) and not self._may_reach(Path(path), path)
+        return _name_briefly(Path(path)) if is_in_git else None
+
+    def resolve(self, path: str) -> str:
+        """Return the real path. One that leaves the input keeps its link, so that it is still refused."""
+        return path if self.find_leaving_link(path) else os.path.realpath(path)
+
+    def read_text(self, path: str | Path) -> str:
+        """Read a file. Raise UnreadableText on failure."""
+        if link := self.find_leaving_link(path):
+            raise UnreadableText(format_file_name(path), describe(link))
+        return texts.read_text(path)
+
+    def read_if_possible(self, path: str) -> str:
+        """Return the text of a regular file, or nothing if it has none."""
+        return "" if self.find_leaving_link(path) else texts.read_if_possible(path)
+
+    def _may_reach(self, link: Path, path: str | Path) -> bool:
+        work_tree = next((folder for folder in link.parents if (folder / _GIT).exists()), None)
+        target = Path(os.path.realpath(path))
+        for folder in (target, *target.parents):
+            if folder == work_tree or folder in self._named_paths:
+                return True
+            if is_git(folder.name):
+                break
+        return False
 
 
-def find_leaving_link(path: str | Path) -> str | None:
-    """Return the link through which a path leaves the input, if there is one."""
-    for link in _list_links(path):
-        if link not in _named_links and not all(_may_reach(link, os.path.realpath(end)) for end in (link, path)):
-            return _name_briefly(link)
-    return None
-
-
-def search_folder(folder: str, is_ignored: Callable[[str], bool] = lambda path: False) -> str | None:
-    """Return a link that leaves the input from anywhere in a directory, following the other links as helm does."""
-    if link := find_leaving_link(folder):
-        return link
-    visited = set()
-    for directory, folders, files in os.walk(folder, followlinks=True):
-        if os.path.realpath(directory) in visited:
-            folders.clear()
-            continue
-        visited.add(os.path.realpath(directory))
-        for name in sorted([*folders, *files]):
-            path = os.path.join(directory, name)
-            if (os.path.islink(path) or is_git(name)) and (link := find_leaving_link(path)) and not is_ignored(path):
-                return link
-        folders[:] = [name for name in folders if not (is_git(name) or is_ignored(os.path.join(directory, name)))]
-    return None
-
-
-def find_git_path(path: str) -> str | None:
-    """Return the name of a path that leads into ``.git`` without any link, unless the command line names it."""
-    is_in_git = any(map(is_git, Path(path).parts)) and not _may_reach(Path(path), path)
-    return _name_briefly(Path(path)) if is_in_git else None
+NOTHING_NAMED = LinkRule()
+"""The strictest rule: a link may only stay in its work tree."""
 
 
 def has_git(folder: str) -> bool:
@@ -71,23 +94,6 @@ def describe(link: str) -> str:
     return f"the link {format_file_name(link)} leads out of the input"
 
 
-def resolve(path: str) -> str:
-    """Return the real path. One that leaves the input keeps its link, so that it is still refused."""
-    return path if find_leaving_link(path) else os.path.realpath(path)
-
-
-def read_text(path: str | Path) -> str:
-    """Read a file, or standard input for ``"-"``. Raise UnreadableText on failure."""
-    if link := find_leaving_link(path):
-        raise UnreadableText(format_file_name(path), describe(link))
-    return texts.read_text(path)
-
-
-def read_if_possible(path: str) -> str:
-    """Return the text of a regular file, or nothing if it has none."""
-    return "" if find_leaving_link(path) else texts.read_if_possible(path)
-
-
 def _list_links(path: str | Path) -> Iterator[Path]:
     """Yield each link among the parts of a path, with the real path of its directory."""
     current = os.getcwd()
@@ -96,14 +102,6 @@ def _list_links(path: str | Path) -> Iterator[Path]:
         if os.path.islink(current):
             yield Path(current)
             current = os.path.realpath(current)
-
-
-def _may_reach(link: Path, target: str) -> bool:
-    work_trees = [folder for folder in link.parents if (folder / _GIT).exists()]
-    for root in (*work_trees[:1], *_named_paths):
-        if Path(target).is_relative_to(root) and not any(map(is_git, Path(target).relative_to(root).parts)):
-            return True
-    return False
 
 
 def is_git(name: str) -> bool:

@@ -223,18 +223,9 @@ def quote_argument(path: str) -> str:
     return shlex.quote(format_argument(path))
 
 
-def find_files(
-    folder: str, on_error: Callable[[OSError], None], suffixes: tuple[str, ...], on_skip: Callable[[str], object] = str
-) -> Iterator[str]:
-    """Yield the files of a directory tree in order, without editor and macOS metadata.
-
-    Hidden directories and links to directories are passed to ``on_skip`` instead of being entered.
-    """
+def find_files(folder: str, on_error: Callable[[OSError], None], suffixes: tuple[str, ...]) -> Iterator[str]:
+    """Yield the files of a directory tree in order, without hidden and linked directories, and editors' metadata."""
     for directory, folders, names in os.walk(folder, onerror=on_error):
-        for name in sorted(folders):
-            path = os.path.join(directory, name)
-            if name.startswith(".") or os.path.islink(path):
-                on_skip(path)
         folders[:] = sorted(name for name in folders if not name.startswith("."))
         for name in sorted(names):
             if name.lower().endswith(suffixes) and not name.startswith((".#", "._")):

@@ -1,7 +1,6 @@
 """The last lines of `lab check`: the gaps, the remedy, and the verdict with what it rests on."""
 
-from collections import Counter
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 
 from lab.core.formatting import count
 from lab.core.texts import printable
@@ -11,10 +10,10 @@ from labtools.check.commands import fill_command, write_remedy
 from labtools.check.scopes import UnmatchedPolicy
 from labtools.check.subjects import build_subject
 from labtools.check.verdict import CheckVerdict
-from labtools.check.wording import HELMFILE_PIPE, MAX_NAMED, RENDERERS, WORDS
 from labtools.pods.scope import describe_unapplied
 from labtools.reader.walk import STDIN
-from labtools.unjudged.gaps import CHART, KUSTOMIZATION, Gap, Unjudged, list_distinct
+from labtools.unjudged.gaps import CHART, KUSTOMIZATION, Gap, list_distinct
+from labtools.unjudged.wording import HELMFILE_PIPE, MAX_NAMED, RENDERERS, WORDS, count_nouns
 
 _RENDERED_NOUNS = (CHART, KUSTOMIZATION, "Helm release", "helmfile", "source")
 _FAULTS = (Gap.TOOL_MISSING, Gap.TOOL_FAILED, Gap.NO_VERDICT)
@@ -80,13 +79,6 @@ def _count_gaps(verdict: CheckVerdict) -> Iterator[str]:
         yield f"{count_nouns(unrendered)} {'left to the pipe to render' if is_piped else 'not rendered'}"
     if nouns := count_nouns(part for part in others if part.noun not in _RENDERED_NOUNS):
         yield f"{nouns} not judged"
-
-
-def count_nouns(parts: Iterable[Unjudged]) -> str:
-    """Return a phrase such as ``2 Helm charts and 1 file``."""
-    nouns = Counter(part.noun for part in list_distinct(parts))
-    counts = [count(total, noun) for noun, total in nouns.items()]
-    return " and ".join(filter(None, [", ".join(counts[:-1]), *counts[-1:]]))
 
 
 def advise(verdict: CheckVerdict, program: str) -> str:

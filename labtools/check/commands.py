@@ -3,8 +3,8 @@
 import shlex
 
 from labtools.check.verdict import CheckVerdict
-from labtools.check.wording import WORDS
 from labtools.unjudged.gaps import Gap
+from labtools.unjudged.wording import WORDS
 
 
 def write_remedy(gap: Gap, verdict: CheckVerdict, program: str) -> str:
@@ -22,7 +22,7 @@ def choose_remedy(gap: Gap, verdict: CheckVerdict) -> str:
 
 
 def fill_command(template: str, verdict: CheckVerdict, program: str, file: str = "FILE") -> str:
-    """Return a text of :mod:`labtools.check.wording` with the versions and gates of a verdict."""
+    """Return a text of :mod:`labtools.unjudged.wording` with the versions and gates of a verdict."""
     cells = [*verdict.versions, *verdict.unanswered]
     versions = dict.fromkeys(cell.version for cell in cells)
     flags = ["--versions", verdict.typed_versions or ",".join(versions)]

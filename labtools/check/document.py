@@ -12,9 +12,9 @@ from labtools.check.comparing import Comparison
 from labtools.check.results import PartResult
 from labtools.check.server_answers import ServerAnswer
 from labtools.check.verdict import CheckVerdict
-from labtools.check.wording import WORDS
 from labtools.reader.parts import ObjectPart
 from labtools.unjudged.gaps import Unjudged
+from labtools.unjudged.wording import WORDS
 
 
 def build_document(verdict: CheckVerdict) -> JSON:

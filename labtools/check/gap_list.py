@@ -6,12 +6,10 @@ from collections.abc import Iterator, Mapping, Sequence
 from lab.report.changes.layout import Line
 from lab.report.changes.wording import join_names
 from lab.terminal import console
-from labtools.check.closing import count_nouns
 from labtools.check.commands import choose_remedy, fill_command
-from labtools.check.subjects import qualify
 from labtools.check.verdict import CheckVerdict
-from labtools.check.wording import MAX_NAMED, WORDS
 from labtools.unjudged.gaps import Gap, Unjudged
+from labtools.unjudged.wording import MAX_NAMED, WORDS, count_nouns, describe_unjudged
 
 MAX_LISTED = 10
 
@@ -50,13 +48,6 @@ def _explain(opening: str, gap: Gap, verdict: CheckVerdict, program: str) -> Lin
     remedy = choose_remedy(gap, verdict)
     text = f"{opening} {words.reason}. {remedy[:1].upper()}{remedy[1:]}"
     return Line(text.rstrip(), 1, command=fill_command(words.command, verdict, program))
-
-
-def describe_unjudged(part: Unjudged) -> str:
-    """Return the name, the place and the error of a part."""
-    place = f"{part.file}:{part.line}" if part.line else part.file
-    name = f"{qualify(part.title, part.file, part.values, part.overlay)} ({place})" if part.title else place
-    return f"{name}: {part.error}" if part.error else name
 
 
 def _name_briefly(gap: Gap, members: Sequence[Unjudged]) -> str:

@@ -27,7 +27,7 @@ def list_gaps(parts: Sequence[ObjectPart], paths: Sequence[str]) -> Iterator[Unj
             yield replace(part.leave_unjudged(Gap.RELEASE), noun="Helm release")
         elif is_application or part.group_kind == _FLUX_KUSTOMIZATION:
             sources = repositories.add_sources(part.value, part.item.file)
-            if repositories.find_gap(sources, part.item.file):
+            if not repositories.is_shown(sources, part.item.file):
                 yield replace(part.leave_unjudged(Gap.GIT_SOURCE), noun="source")
 
 

@@ -22,8 +22,8 @@ from labtools.check.results import PartResult, list_new_causes
 from labtools.check.server_answers import NOT_SERVED
 from labtools.check.subjects import build_subject
 from labtools.check.verdict import CheckVerdict
-from labtools.check.wording import MAX_NAMED
 from labtools.unjudged.exclusions import Exclusions
+from labtools.unjudged.wording import MAX_NAMED
 
 MAX_REASONS = 3
 MAX_STANDING = 6

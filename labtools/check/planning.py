@@ -7,7 +7,7 @@ from lab.manifest.workloads import Object
 from labtools.check.definitions import Definition, Definitions
 from labtools.check.pods import derive_pods
 from labtools.check.scopes import Scope, ScopeIndex, UnmatchedPolicy
-from labtools.reader.file_parts import InputParts
+from labtools.reader.kept import InputParts
 from labtools.reader.parts import ObjectPart
 from labtools.reader.rendering import ChartRendering
 

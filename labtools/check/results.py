@@ -9,12 +9,13 @@ from itertools import chain, pairwise
 from lab.core.model import Cell
 from lab.kubernetes.client.replies import REQUIRED, UNKNOWN_FIELD, RejectionCause
 from lab.manifest.workloads import get_mapping
-from labtools.check import gitops, rendering
+from labtools.check import gitops
 from labtools.check.pairing import pair_parts
 from labtools.check.planning import Questions
 from labtools.check.server_answers import RequestOutcome, ServerAnswer
 from labtools.check.subjects import build_subject
 from labtools.fragments import is_patch_file
+from labtools.reader import chart_gaps
 from labtools.reader.parts import ObjectPart, PodPart, Role
 from labtools.unjudged.gaps import Gap, Unjudged
 
@@ -60,12 +61,13 @@ def list_unjudged(results: Sequence[PartResult], exchanges: Mapping[Cell, Exchan
     """Return all that has no verdict: objects, files, kustomizations, charts, and what controllers deploy."""
     *_, last = (exchange.questions for exchange in exchanges.values())
     renderings = {cell.label: exchange.questions.renderings for cell, exchange in exchanges.items()}
+    histories = [dict(zip(renderings, versions, strict=True)) for versions in zip(*renderings.values(), strict=True)]
     rendered = [part for chart in chain.from_iterable(renderings.values()) for part in chart.parts]
     return [
         *(result.part.leave_unjudged(result.gap, _explain(result, last)) for result in results if result.gap),
         *dict.fromkeys(part for part in (*last.source.parts, *rendered) if isinstance(part, Unjudged)),
         *gitops.list_gaps([result.part for result in results], last.source.selection.listing.paths),
-        *rendering.list_gaps(renderings),
+        *chart_gaps.list_gaps(histories),
     ]
 
 

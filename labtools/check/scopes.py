@@ -10,7 +10,7 @@ from lab.core.model import JSON, sha256_text
 from lab.manifest.workloads import Object, get_mapping, list_mappings
 from labtools.check.definitions import rank_nearness
 from labtools.pods.scope import POD_SECURITY, Candidates, Scopes, has_pods, select_security_labels
-from labtools.reader.file_parts import InputParts
+from labtools.reader.kept import InputParts
 from labtools.reader.parts import ObjectPart, Role
 
 _POLICY_KINDS = ("LimitRange", "Namespace")

@@ -21,7 +21,7 @@ from labtools.check.planning import Questions, plan_questions
 from labtools.check.rendering import render_charts
 from labtools.check.results import Exchange
 from labtools.check.submitting import submit
-from labtools.reader.file_parts import InputParts
+from labtools.reader.kept import InputParts
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

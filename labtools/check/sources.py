@@ -17,8 +17,12 @@ def list_outdated_archives(asked: Sequence[Questions]) -> list[str]:
 def list_overlays_with_charts(asked: Sequence[Questions]) -> list[str]:
     """Return the built kustomizations that have ``helmCharts``. Only ``--download`` builds those."""
     online = [questions for questions in asked if questions.source.selection.downloader]
-    overlays = {part.unit.overlay for questions in online for part in questions.parts}
-    return sorted(folder for folder in overlays if folder and References(folder).charts)
+    overlays = {
+        part.unit.overlay: questions.source.selection.listing.link_rule
+        for questions in online
+        for part in questions.parts
+    }
+    return sorted(folder for folder, link_rule in overlays.items() if folder and References(folder, link_rule).charts)
 
 
 def list_unmatched_policies(asked: Sequence[Questions]) -> list[UnmatchedPolicy]:

@@ -1,15 +1,15 @@
 """Name a part in a list of changes, with the file to edit."""
 
-import os
 import re
 import shlex
 from collections.abc import Iterable, Iterator
 
+from lab.core.texts import read_if_possible
 from lab.manifest.read import KeyPath
 from lab.report.changes.subjects import Subject
 from lab.responses.paths import follow
-from labtools.links import read_if_possible
 from labtools.reader.parts import DeployedUnit, Fit, ObjectPart, PodPart, is_secret
+from labtools.unjudged.wording import qualify
 
 
 def build_subject(part: ObjectPart) -> Subject:
@@ -33,13 +33,6 @@ def _describe_guess(unit: DeployedUnit) -> str:
         return ""
     arguments = shlex.join([unit.folder, "-f", unit.values])
     return f"The lab guessed that these values are for this chart. To be sure, pass CHART -f FILE, as in: {arguments}"
-
-
-def qualify(title: str, file: str, values: str, overlay: str | None) -> str:
-    """Return the title of an object with what has rendered it, such as ``Deployment web in prod/``."""
-    if overlay and overlay != (os.path.dirname(file) or "."):
-        return f"{title} in {overlay}/"
-    return f"{title} with {values}" if values else title
 
 
 def _trace_value(part: ObjectPart, keys: KeyPath) -> str:

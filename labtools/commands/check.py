@@ -13,12 +13,8 @@ import typer
 from lab.cli.setup import get_cache_folder, set_verbose
 from lab.core.model import Cell, UsageError
 from lab.terminal import console
-from labtools import links
-from labtools.commands.options import AllowUnjudgedOption, DownloadOption, make_downloader
-from labtools.helm.values_files import open_values
-from labtools.reader.listing import Listing
-from labtools.reader.walk import InputSelection, require_namespace, require_paths
-from labtools.unjudged.exclusions import Exclusions
+from labtools.commands.options import AllowUnjudgedOption, DownloadOption, select_input
+from labtools.reader.walk import require_namespace, require_paths
 from labtools.unjudged.printing import warn_about_unused_patterns
 lazy from lab.kubernetes.binaries.releases import KNOWN, Releases
 lazy from lab.kubernetes.binaries.server_versions import FIRST_RELIABLE_MINOR, choose_release
@@ -87,24 +83,15 @@ def check(
     require_all_items(versions)
     require_paths(paths)
     require_namespace(namespace)
-    if "-" in paths and "-" in (values or ()):
-        raise UsageError("standard input cannot have both manifests and values: pass one of them as a file")
     releases = Releases(cache=get_cache_folder(), artifacts=artifacts, progress=console.say)
     cells = _choose_cells(releases, versions, gate or ())
-    exclusions = Exclusions(exclude or (), paths)
     servers = Servers(releases=releases, cache=get_cache_folder())
-    with open_values(values or ()) as files:
-        links.allow(file.path for file in files)
-        selection = InputSelection(
-            listing=Listing(paths, exclusions),
-            namespace=namespace,
-            values=files,
-            renders=True,
-            is_exhaustive=True,
-            downloader=make_downloader(download),
-        )
+    with select_input(
+        paths, namespace=namespace, exclude=exclude, values=values, render=True, download=download
+    ) as selection:
         verdict = workflow.check(selection, cells, servers, allows_unjudged=allow_unjudged)
     verdict = replace(verdict, is_strict=strict, typed_versions=versions)
+    exclusions = selection.listing.exclusions
     warn_about_unused_patterns(exclusions)
     with redirect_stdout(sys.stderr) if as_json else nullcontext():
         output.show_verdict(verdict, exclusions)

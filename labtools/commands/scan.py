@@ -2,7 +2,7 @@
 
 import gc
 import json
-from collections.abc import Sequence
+from dataclasses import replace
 from typing import Annotated, Literal
 
 import typer
@@ -10,22 +10,20 @@ from rich.text import Text
 lazy import yaml
 
 from lab import __version__
-from lab.core.model import EXIT_FALSIFIED, EXIT_OK, EXIT_UNKNOWN, UsageError
+from lab.core.model import EXIT_FALSIFIED, EXIT_OK, EXIT_UNKNOWN, UsageError, mask_secrets
 from lab.terminal import console
 from lab.terminal.console import JsonOption
-from labtools import links
 from labtools.admission.versions import explain_unchecked
-from labtools.commands.options import DownloadOption, ExcludeOption, RenderOption, make_downloader
-from labtools.helm.values_files import open_values
-from labtools.reader.listing import Listing
-from labtools.reader.walk import InputReader, InputSelection
+from labtools.commands.options import DownloadOption, ExcludeOption, RenderOption, select_input
+from labtools.reader.walk import InputReader
 from labtools.unjudged import printing
-from labtools.unjudged.exclusions import Exclusions
+from labtools.unjudged.gaps import Gap
 lazy from labtools.cluster.client import ClusterReader
 lazy from labtools.scan import formats
 lazy from labtools.scan.answer import Report
 lazy from labtools.scan.inputs import Scan
-lazy from labtools.scan.terminal import render_lines, render_unused_values
+lazy from labtools.scan.terminal import render_lines
+lazy from labtools.scan.unseen import format_unseen
 
 LINE_STYLES = {"affected": "red", "possible": "yellow", "fine": "green", "fix": "cyan", "plain": ""}
 ContextOption = Annotated[str | None, typer.Option("--context", help="The kubeconfig context to use.")]
@@ -56,7 +54,7 @@ def scan(
     helm: Annotated[list[str] | None, typer.Option("--helm", help="Render and scan this chart. Repeatable.")] = None,
     values: Annotated[
         list[str] | None,
-        typer.Option("--values", "-f", metavar="FILE", help="Values for every --helm chart; - for standard input."),
+        typer.Option("--values", "-f", metavar="FILE", help="Values for the --helm charts, or else for all charts."),
     ] = None,
     exclude: ExcludeOption = None,
     templates: Annotated[bool, typer.Option("--templates", help="Also scan unrendered Helm templates.")] = False,
@@ -74,7 +72,7 @@ def scan(
       0  not affected
       1  affected or possibly affected
       2  unreadable or missing input
-      3  a chart in a directory was not scanned, or a program for rendering is missing
+      3  a chart, a kustomization or a linked manifest was not scanned
     """
     if as_json and output not in (None, "json"):
         console.warn(f"-o {output} has no effect with --json")
@@ -87,30 +85,34 @@ def scan(
         typer.echo(formats.PROMQL, nl=False)
         return
     live = live or reads_cluster
-    if values and not helm:
-        raise UsageError("-f requires --helm; to scan the file, pass it without -f")
+    if values and not (helm or paths):
+        raise UsageError("-f has the values of a chart: pass that chart, or pass the file without -f to scan it")
     if not (paths or live or helm):
         raise UsageError("nothing to scan: pass files, directories, - for standard input, --live or --helm CHART")
-    if "-" in (paths or ()) and "-" in (values or ()):
-        raise UsageError("standard input cannot have both manifests and values: pass one of them as a file")
     if render and not paths:
         console.warn("--render has no effect without files or directories")
     # Parsed objects have no cycles, so garbage collection would only take time.
     gc.disable()
     if all_namespaces:
         namespace = None
-    exclusions = Exclusions(exclude or (), [*(paths or ()), *(helm or ())])
-    links.allow([*(helm or ()), *(values or ())])
-    listing = Listing(paths or (), exclusions)
-    selection = InputSelection(
-        listing=listing, namespace=namespace, renders=render or download, downloader=make_downloader(download)
-    )
-    scanner = Scan(InputReader(selection), templates=templates, version=cluster_version)
-    if helm:
-        _add_charts(scanner, helm, values or ())
-    if live:
-        scanner.add_cluster(ClusterReader(context, kubeconfig, scanner.namespace))
-    report = scanner.finish()
+    with select_input(
+        paths or (),
+        namespace=namespace,
+        exclude=exclude,
+        values=values,
+        render=render,
+        download=download,
+        helm=helm or (),
+    ) as selection:
+        reader = InputReader(replace(selection, values=()) if helm else selection)
+        scanner = Scan(reader, templates=templates, version=cluster_version)
+        for chart in dict.fromkeys(helm or ()):
+            scanner.add_chart(chart, selection.values)
+        if live:
+            scanner.add_cluster(ClusterReader(context, kubeconfig, scanner.namespace))
+        report = scanner.finish()
+    printing.note_reserved_values(reader.charts.reserved_values)
+    exclusions = selection.listing.exclusions
     printing.warn_about_unused_patterns(exclusions)
     if as_json:
         output = "json"
@@ -119,34 +121,31 @@ def scan(
         _print_remarks(report, output, details=details)
     else:
         _print_text(report, details=details, has_lists=details or strict)
+    for line in format_unseen(report.unseen, exclusions, details=details):
+        typer.echo(mask_secrets(line), err=bool(output))
     exit_code = report.exit_code
     if exit_code in (EXIT_OK, EXIT_UNKNOWN) and strict and report.account.unevaluated:
         exit_code = EXIT_FALSIFIED
     raise typer.Exit(exit_code)
 
 
-def _add_charts(scanner: Scan, charts: Sequence[str], values: Sequence[str]) -> None:
-    with open_values(values) as files:
-        for chart in dict.fromkeys(charts):
-            scanner.add_chart(chart, files)
-
-
 def _print_text(report: Report, *, details: bool, has_lists: bool) -> None:
     terminal = console.output()
-    lines = list(render_lines(report, terminal.width, details=details))
-    lines += render_unused_values(report, terminal.width, details=details, has_lists=has_lists)
-    for line, style in lines:
+    for line, style in render_lines(report, terminal.width, details=details):
         terminal.print(Text(line, LINE_STYLES[style]), soft_wrap=True)
+    account = report.account
+    unused = account.select(Gap.VALUES_UNUSED)
     if has_lists:
-        printing.show_lists(report.account, details=details, has_answer=bool(report.objects))
+        printing.show_unevaluated(unused, details=details)
+        printing.show_lists(account, details=details, has_answer=bool(report.objects))
     else:
-        printing.show_summary(report.account, follows_list=bool(report.hits))
+        unseen = set(report.unseen)
+        others = [entry for entry in account.unevaluated if entry not in unseen]
+        printing.show_summary(account, [*unused, *others], follows_list=bool(report.hits))
 
 
 def _print_remarks(report: Report, output: Format, *, details: bool) -> None:
     """Print on standard error what a document has no place for."""
-    for line in report.format_missing_programs():
-        typer.echo(line, err=True)
     printing.show_problems(report.account.problems, details=details)
     if output in ("sarif", "codequality"):
         if caveat := explain_unchecked(report.minors):

@@ -1,6 +1,6 @@
 """`lab try`: judge the user's objects and run their pods on real nodes, or dry-run them on the user's cluster."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Annotated
 
@@ -9,7 +9,15 @@ import typer
 from lab.cli import setup
 from lab.cli.options.providers import NODES, NodeFlags, add_node_flags
 from lab.terminal import console
-from labtools.commands.options import AllowUnjudgedOption, DownloadOption, ExcludeOption, RenderOption, make_downloader
+from labtools.commands.options import (
+    AllowUnjudgedOption,
+    DownloadOption,
+    ExcludeOption,
+    RenderOption,
+    ValuesOption,
+    make_downloader,
+)
+from labtools.helm.values_files import open_values
 from labtools.tryout.request import TryFlags
 lazy from lab.experiment.model import Experiment
 lazy from lab.nodes.contract import Provider
@@ -36,6 +44,7 @@ def try_pod(
     ] = None,
     render: RenderOption = False,
     download: DownloadOption = False,
+    values: ValuesOption = None,
     exclude: ExcludeOption = None,
     gate: Annotated[
         list[str] | None, typer.Option("--gate", help="NAME=false for all components; NAME=false@kubelet for one.")
@@ -140,7 +149,7 @@ def try_pod(
         paths=paths,
         versions=versions,
         namespace=namespace,
-        render=render or download,
+        render=render or download or bool(values),
         downloader=make_downloader(download),
         exclude=exclude or (),
         gates=gate or (),
@@ -163,7 +172,9 @@ def try_pod(
         context=context,
         kubeconfig=kubeconfig,
     )
-    return try_input(flags, _Nodes(flags=nodes, artifacts=artifacts, cache=setup.get_cache_folder()))
+    provider = _Nodes(flags=nodes, artifacts=artifacts, cache=setup.get_cache_folder())
+    with open_values(values or (), paths) as files:
+        return try_input(replace(flags, values=files), provider)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -14,13 +14,10 @@ from lab.core.model import EXIT_OK, EXIT_USAGE, UsageError, mask_secrets
 from lab.terminal import console
 from labtools.admission.versions import CHECKED_MINORS, explain_unchecked, list_unchecked
 from labtools.cluster.client import ClusterReader
-from labtools.commands.options import DownloadOption, ExcludeOption, RenderOption, make_downloader
+from labtools.commands.options import DownloadOption, ExcludeOption, RenderOption, ValuesOption, select_input
 from labtools.commands.scan import ContextOption, KubeconfigOption
 from labtools.pods.load import NO_PODS
-from labtools.reader.listing import Listing
-from labtools.reader.walk import InputSelection
 from labtools.unjudged import printing
-from labtools.unjudged.exclusions import Exclusions
 from labtools.unjudged.gaps import Gap, Unjudged
 from labtools.unjudged.unevaluated import describe_unevaluated
 from labtools.why import table
@@ -54,6 +51,7 @@ def why(
     details: Annotated[bool, typer.Option("--details", help="Show every cgroup tree and how it is computed.")] = False,
     render: RenderOption = False,
     download: DownloadOption = False,
+    values: ValuesOption = None,
     exclude: ExcludeOption = None,
     live: Annotated[bool, typer.Option("--live", help="Read the pods of a cluster through kubectl.")] = False,
     namespace: Annotated[str | None, typer.Option("--namespace", "-n", help="Only this namespace.")] = None,
@@ -85,7 +83,7 @@ def why(
     # Parsed objects have no cycles, so garbage collection only costs time.
     gc.disable()
     if live:
-        for flag, value in {"--render": render, "--download": download, "--exclude": exclude}.items():
+        for flag, value in {"--render": render, "--download": download, "-f": values, "--exclude": exclude}.items():
             if value:
                 raise UsageError(f"{flag} reads files and --live reads a cluster: remove one of them")
         name = _select_live_name(paths, name)
@@ -97,15 +95,11 @@ def why(
     elif not paths:
         raise UsageError("nothing to explain: pass files, directories, - for standard input, or --live")
     else:
-        exclusions = Exclusions(exclude or (), paths)
-        files = InputSelection(
-            listing=Listing(paths, exclusions),
-            namespace=namespace,
-            renders=render or download,
-            downloader=make_downloader(download),
-        )
-        selection = select_from_files(files, name, minors or CHECKED_MINORS)
-        printing.warn_about_unused_patterns(exclusions)
+        with select_input(
+            paths, namespace=namespace, exclude=exclude, values=values, render=render, download=download
+        ) as files:
+            selection = select_from_files(files, name, minors or CHECKED_MINORS)
+        printing.warn_about_unused_patterns(files.listing.exclusions)
     minors = minors or selection.minors or CHECKED_MINORS
     report = None
     if selection.pod:
@@ -177,7 +171,7 @@ def _show_text(
         return has_errors
     if name:
         printing.show_unevaluated(entry for entry in account.unevaluated if _concerns(entry, name))
-    printing.show_summary(account)
+    printing.show_summary(account, account.unevaluated)
     return has_errors
 
 

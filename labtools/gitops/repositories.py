@@ -18,7 +18,7 @@ from lab.manifest.workloads import Object, get_group, get_mapping, get_namespace
 from labtools.fragments import walk_mappings
 from labtools.gitops import neutral_keys
 from labtools.kustomize.references import References
-from labtools.unjudged.gaps import Gap
+from labtools.links import LinkRule
 
 _REMOTE = re.compile(r'^\[remote [^\]]*\](?:\n(?!\[).*)*?\n\s*url\s*=\s*"?([^"\n]+)', re.MULTILINE)
 _NOT_DIRECTORIES = ("chart", "ref", "directories", "files")
@@ -35,7 +35,6 @@ class GitSource(NamedTuple):
     reference: tuple[str, str, str | None] | None = None
     settings: frozenset[str] = frozenset()
     """Its keys that may change the objects, such as ``patches``."""
-    components: tuple[str, ...] = ()
 
 
 class Repositories:
@@ -45,8 +44,7 @@ class Repositories:
         self._roots = [Path(path).resolve() for path in paths if os.path.isdir(path)]
         self._urls: dict[tuple[str, str], list[tuple[str | None, str]]] = {}
         self._sources: list[tuple[GitSource, str]] = []
-        self._namespaces: dict[Path, set[str]] = {}
-        self._list_deployed = functools.cache(_list_deployed)
+        self._list_deployed = functools.cache(functools.partial(_list_deployed, LinkRule(paths)))
 
     def add(self, obj: Object) -> None:
         """Record a GitRepository. One that includes other repositories is not known to be any clone."""
@@ -59,16 +57,7 @@ class Repositories:
         """Record and return the directories that an object deploys."""
         sources = list(_list_sources(obj))
         self._sources += [(source, file) for source in sources]
-        spec = get_mapping(obj, "spec")
-        if get_group(obj) == "kustomize.toolkit.fluxcd.io" and spec.get("targetNamespace") and spec.get("path"):
-            is_git = get_mapping(spec, "sourceRef").get("kind") == "GitRepository"
-            for folder in self._list_folders(GitSource(str(spec["path"])), file, is_git=is_git):
-                self._namespaces.setdefault(folder, set()).add(str(spec["targetNamespace"]))
         return sources
-
-    def find_namespaces(self, file: str) -> set[str]:
-        """Return the namespaces into which Flux deploys the nearest directory around a file."""
-        return next(filter(None, map(self._namespaces.get, Path(file).resolve().parents)), set())
 
     def find_customizer(self, file: str) -> str | None:
         """Return the file of a source that may deploy a file with further requests.
@@ -87,29 +76,15 @@ class Repositories:
                     return origin
         return None
 
-    def is_component(self, folder: str) -> bool:
-        """Return whether a source names a directory as one of its components.
-
-        For example, a Flux Kustomization in ``clusters/prod.yaml`` (the ``origin``) has ``path: ./apps/prod`` and
-        ``components: [../tls]``. Components are relative to that path (the ``base``), so ``apps/tls`` is one.
-        """
-        for source, origin in self._sources:
-            paths = [base / name for name in source.components for base in self._list_folders(source, origin)]
-            if Path(folder).resolve() in map(Path.resolve, paths):
-                return True
-        return False
-
-    def _list_folders(self, source: GitSource, file: str, *, is_git: bool = True) -> list[Path]:
+    def _list_folders(self, source: GitSource, file: str) -> list[Path]:
         """Return what a path may mean. Without a clone of its source, any directory above the file may be the root."""
-        clone = _find_clone(file) if is_git else None
+        clone = _find_clone(file)
         roots = [clone] if clone else [*Path(file).resolve().parents, *self._roots]
         return [_find_folder(source, root) for root in roots]
 
-    def find_gap(self, sources: Sequence[GitSource], file: str) -> Gap | None:
-        """Return why the input does not show what some sources deploy. Add every GitRepository first."""
-        if not all(self._is_in_input(source, file) for source in sources):
-            return Gap.GIT_SOURCE
-        return Gap.OVERRIDES if any(_is_customized(source, file) for source in sources) else None
+    def is_shown(self, sources: Sequence[GitSource], file: str) -> bool:
+        """Return whether the input shows what some sources deploy. Add every GitRepository first."""
+        return all(self._is_in_input(source, file) and not _is_customized(source, file) for source in sources)
 
     def _is_in_input(self, source: GitSource, file: str) -> bool:
         """Return whether a source that ``file`` names is a directory of the input, in the clone that has the file."""
@@ -144,23 +119,17 @@ def _list_sources(obj: Object) -> Iterator[GitSource]:
         if "repoURL" in node and ("path" in node or node.keys().isdisjoint(_NOT_DIRECTORIES)):
             has_repository = True
             settings = shared | neutral_keys.find_in_source(node)
-            components = _list_components(get_mapping(node, "kustomize"))
-            yield GitSource(str(node.get("path", ".")), str(node["repoURL"]), None, settings, components)
+            yield GitSource(str(node.get("path", ".")), str(node["repoURL"]), None, settings)
         elif "path" in node and "sourceRef" in node:
             settings = neutral_keys.find_others(node, neutral_keys.FLUX_KUSTOMIZATION)
-            yield GitSource(str(node["path"]), "", _read_reference(node, obj), settings, _list_components(node))
+            yield GitSource(str(node["path"]), "", _read_reference(node, obj), settings)
     if "templatePatch" in shared and not has_repository:
         yield GitSource(".", settings=shared)
 
 
-def _list_components(settings: Object) -> tuple[str, ...]:
-    components = settings.get("components")
-    return tuple(str(name).replace("\0", "") for name in components) if isinstance(components, list) else ()
-
-
-def _list_deployed(folder: Path) -> set[str]:
+def _list_deployed(link_rule: LinkRule, folder: Path) -> set[str]:
     """Return the files that the kustomization in a directory includes."""
-    return References(str(folder)).files if os.path.isdir(folder) else set()
+    return References(str(folder), link_rule).files if os.path.isdir(folder) else set()
 
 
 def _is_customized(source: GitSource, file: str) -> bool:

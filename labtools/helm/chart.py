@@ -18,7 +18,7 @@ from lab.manifest.read import Item, read
 from lab.manifest.workloads import Object, list_mappings
 from labtools.helm.actions import ACTION, join_actions
 from labtools.helm.charts import CHART_FILE
-from labtools.links import find_leaving_link, read_text
+from labtools.links import NOTHING_NAMED, LinkRule
 
 MAX_UNPACKED_MIB = 100
 """Helm's own limit for an archive."""
@@ -59,8 +59,15 @@ class Dependency(NamedTuple):
 class Chart:
     """A chart in a directory or, with ``members``, in an archive. ``unreadable`` has the parts that were not read."""
 
-    def __init__(self, location: Location, members: Mapping[str, bytes] | None = None, depth: int = 0) -> None:
+    def __init__(
+        self,
+        location: Location,
+        members: Mapping[str, bytes] | None = None,
+        depth: int = 0,
+        link_rule: LinkRule = NOTHING_NAMED,
+    ) -> None:
         self.location = location
+        self.link_rule = link_rule
         self.unreadable: list[Location] = []
         self._members = members
         self._depth = depth
@@ -93,11 +100,11 @@ class Chart:
         return self._metadata.get("type") == "library"
 
     @classmethod
-    def open(cls, path: str) -> Chart:
+    def open(cls, path: str, link_rule: LinkRule = NOTHING_NAMED) -> Chart:
         """Return the chart in a directory or an archive."""
         location = Location(os.path.normpath(path))
         if os.path.isdir(path):
-            return cls(location)
+            return cls(location, link_rule=link_rule)
         with suppress(OSError):
             return cls.unpack(location, Path(path).read_bytes())
         return cls.unpack(location, b"")
@@ -118,7 +125,7 @@ class Chart:
             if self._members is not None:
                 return decode_text(self._members[name], name) if name in self._members else None
             path = self.location.join(name).file
-            return read_text(path) if os.path.isfile(path) else None
+            return self.link_rule.read_text(path) if os.path.isfile(path) else None
         return None
 
     @cached_property
@@ -293,7 +300,7 @@ class Chart:
             if name.endswith(".tgz"):
                 yield self.unpack(location, self.read_bytes(path), self._depth + 1)
             elif self.read(f"{path}/{CHART_FILE}") is not None:
-                yield Chart(location, self._select_members(path), self._depth + 1)
+                yield Chart(location, self._select_members(path), self._depth + 1, self.link_rule)
 
     def _open_linked(self, declared: list[Object]) -> Iterator[Chart]:
         if self.is_packed or self._depth >= _MAX_DEPTH:
@@ -304,7 +311,7 @@ class Chart:
             if not repository.startswith("file://") or not os.path.isfile(location.join(CHART_FILE).file):
                 continue
             if os.path.realpath(location.file) not in dependents:
-                chart = Chart(location, depth=self._depth + 1)
+                chart = Chart(location, depth=self._depth + 1, link_rule=self.link_rule)
                 chart.is_linked = True
                 chart._dependents = dependents
                 yield chart
@@ -324,7 +331,7 @@ class Chart:
             return self._members.get(name, b"")
         path = Path(self.location.join(name).file)
         with suppress(OSError):
-            return path.read_bytes() if path.is_file() and not find_leaving_link(path) else b""
+            return path.read_bytes() if path.is_file() and not self.link_rule.find_leaving_link(path) else b""
         return b""
 
     def _select_members(self, folder: str) -> dict[str, bytes] | None:
@@ -364,6 +371,17 @@ def _make_pattern(literal: str) -> str:
     pattern = _VERB.sub("*", literal).replace("**/", "*")
     pattern = re.sub(r"\{[^}]*\}", "*", pattern)
     return f"{pattern}*" if pattern.endswith("/") else pattern
+
+
+def is_packed_chart(path: str) -> bool:
+    """Return whether a file is the archive of a chart. Usually, only its start is unpacked."""
+    with suppress(tarfile.TarError, EOFError, OSError, zlib.error), tarfile.open(path, mode="r:gz") as archive:
+        for member in archive:
+            if member.name.partition("/")[2] == CHART_FILE:
+                return True
+            if member.offset + member.size > MAX_UNPACKED_MIB << 20:
+                break
+    return False
 
 
 def read_archive(data: bytes) -> tuple[str, dict[str, bytes]]:

@@ -26,7 +26,7 @@ def complete(chart: Chart, emptied: Collection[Location] = ()) -> Iterator[str |
     nothing that ``.helmignore`` names, where a link may leave the input.
     Raise ToolFailure for a fault of the machine, or if only a copy is safe. Otherwise, helm names what is wrong.
     """
-    is_unsafe = links.has_git(chart.location.file) or bool(links.search_folder(chart.location.file))
+    is_unsafe = links.has_git(chart.location.file) or bool(chart.link_rule.search_folder(chart.location.file))
     is_incomplete = any(part.is_linked or part.downloads or part.dropped for part, _ in chart.walk())
     if not (emptied or is_unsafe or is_incomplete):
         yield None
@@ -77,7 +77,7 @@ def _copy_folder(chart: Chart, source: str, target: str) -> None:
         path = os.path.join(source, name)
         if links.is_git(name) or chart.ignores(path):
             continue
-        if os.path.islink(path) and (link := links.find_leaving_link(path)):
+        if os.path.islink(path) and (link := chart.link_rule.find_leaving_link(path)):
             raise programs.ToolFailure(programs.ToolResult(error=links.describe(link)))
         if os.path.isdir(path):
             _copy_folder(chart, path, os.path.join(target, name))

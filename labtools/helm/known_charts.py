@@ -4,9 +4,9 @@ import functools
 import os
 import re
 
-from labtools import links
 from labtools.helm.chart import Chart
 from labtools.helm.charts import DEFAULT_FILES, find_chart, name_in_chart
+from labtools.links import NOTHING_NAMED, LinkRule
 
 _PART = re.compile(r"^(?:templates|charts|files)/|\.md(?:\.gotmpl)?$")
 
@@ -14,16 +14,22 @@ _PART = re.compile(r"^(?:templates|charts|files)/|\.md(?:\.gotmpl)?$")
 class Charts:
     """The charts of an input. Each is read at most once."""
 
-    def __init__(self) -> None:
+    def __init__(self, link_rule: LinkRule = NOTHING_NAMED) -> None:
+        self.link_rule = link_rule
         self.find = functools.cache(find_chart)
         self.is_template = functools.cache(self._is_template)
+        self.find_link = functools.cache(lambda folder: find_link(self.open(folder)))
         self._opened: dict[str, Chart] = {}
+
+    def __reduce__(self) -> tuple[type[Charts], tuple[LinkRule]]:
+        """The process of a droplet gets a copy of the input, and a cache cannot be copied."""
+        return Charts, (self.link_rule,)
 
     def open(self, chart: str) -> Chart:
         """Return the chart in a directory or an archive."""
         path = os.path.normpath(chart)
         if path not in self._opened:
-            self._opened[path] = Chart.open(path)
+            self._opened[path] = Chart.open(path, self.link_rule)
         return self._opened[path]
 
     def is_part(self, file: str, chart: str) -> bool:
@@ -46,14 +52,13 @@ class Charts:
         return os.path.basename(file) not in DEFAULT_FILES and self.is_part(file, chart)
 
 
-def find_link(folder: str) -> str | None:
+def find_link(root: Chart) -> str | None:
     """Return a link through which helm would leave the input, from a chart or from one of its local dependencies."""
-    root = Chart.open(folder)
-    if link := links.search_folder(root.location.file, root.ignores):
+    if link := root.link_rule.search_folder(root.location.file, root.ignores):
         return link
     for chart, _ in root.walk():
         repositories = [] if chart.is_packed else [str(entry.get("repository")) for entry in chart.declared]
         for path in (name.removeprefix("file://") for name in repositories if name.startswith("file://")):
-            if link := links.search_folder(os.path.join(chart.location.file, path)):
+            if link := root.link_rule.search_folder(os.path.join(chart.location.file, path)):
                 return link
     return None

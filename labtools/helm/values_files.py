@@ -19,8 +19,10 @@ class ValuesFile(NamedTuple):
 
 
 @contextmanager
-def open_values(arguments: Sequence[str]) -> Iterator[list[ValuesFile]]:
+def open_values(arguments: Sequence[str], manifests: Sequence[str] = ()) -> Iterator[list[ValuesFile]]:
     """Yield the values files. Each stream is read once, into a private file that is removed afterwards."""
+    if "-" in arguments and "-" in manifests:
+        raise UsageError("standard input cannot have both manifests and values: pass one of them as a file")
     names = [name for argument in arguments for name in _split(argument)]
     streams = [name for name in dict.fromkeys(names) if _is_stream(name)]
     copies = {}

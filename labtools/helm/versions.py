@@ -3,12 +3,13 @@
 import os
 import re
 from collections import defaultdict
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
+from lab.core.texts import read_if_possible
 from lab.manifest.read import Item, RenderedText, read
 from labtools.helm.chart import Chart
-from labtools.links import read_if_possible
+from labtools.links import LinkRule
 
 Minors = tuple[int, ...]
 
@@ -25,24 +26,24 @@ def group_minors(chart: Chart | str, minors: Minors, values: Sequence[str] = ())
         return separate
     folders = [part.location.file for part, path in chart.walk() if part.is_linked or not path]
     # Helm or a plugin may fetch a file that is not on this machine.
-    is_in_values = any(not os.path.exists(file) or _mentions_version(file) for file in values)
-    return separate if is_in_values or any(map(_may_depend_on_version, folders)) else [minors]
+    is_in_values = any(not os.path.exists(file) or _mentions_version(read_if_possible(file)) for file in values)
+    may_differ = is_in_values or any(_may_depend_on_version(folder, chart.link_rule) for folder in folders)
+    return separate if may_differ else [minors]
 
 
-def _may_depend_on_version(chart: str) -> bool:
+def _may_depend_on_version(chart: str, link_rule: LinkRule) -> bool:
     if not os.path.isdir(chart):
         return True
     for folder, subfolders, names in os.walk(chart):
         paths = [os.path.join(folder, name) for name in names]
         if any(os.path.islink(os.path.join(folder, name)) for name in subfolders):
             return True
-        if any(path.endswith(".tgz") or _mentions_version(path) for path in paths):
+        if any(path.endswith(".tgz") or _mentions_version(link_rule.read_if_possible(path)) for path in paths):
             return True
     return False
 
 
-def _mentions_version(path: str) -> bool:
-    text = read_if_possible(path)
+def _mentions_version(text: str) -> bool:
     return "Capabilities" in text or "\nkubeVersion" in f"\n{text}"
 
 
@@ -52,7 +53,12 @@ def describe_failure(errors: Mapping[Minors, str], groups: int) -> str:
     first = next(iter(errors.values()))
     if len(errors) == groups:
         return first
-    return f"for Kubernetes {', '.join(f'1.{minor}' for minor in minors)}: {first}"
+    return f"for {format_minors(minors)}: {first}"
+
+
+def format_minors(minors: Iterable[int]) -> str:
+    """Return a text such as ``Kubernetes 1.34, 1.35``."""
+    return f"Kubernetes {', '.join(f'1.{minor}' for minor in minors)}"
 
 
 def merge_versions(outputs: Mapping[Minors, str], *, is_partial: bool = False) -> Iterator[tuple[str, RenderedText]]:

@@ -5,12 +5,12 @@ import os
 import re
 from pathlib import Path
 
+from lab.core.texts import read_if_possible
 from labtools.external import redaction
 from labtools.external.programs import shorten_paths
 from labtools.kustomize.identifiers import split_identifiers
 from labtools.kustomize.kustomizations import Kustomizations, find_file_name
 from labtools.kustomize.references import References
-from labtools.links import read_if_possible
 
 _KIND = r"\b[A-Z]\w+\.(?:v\d\w*|\[noVer\])\.(?:\[noGrp\]|[\w.-]+)"
 _OBJECT_ID = re.compile(rf"{_KIND}/(?:[\w.-]|\[no\w+\])+|\[{_KIND}(?: {_KIND})*\]")
@@ -68,7 +68,7 @@ def explain_error(error: str, root: str, references: References, *, has_download
     names = {name for path in paths for name in Path(path).parts}
     pointers = [identifier for identifier in identifiers if identifier.startswith("/") and identifier.count("/") > 1]
     phrases = [*_OBJECT_ID.findall(error), *pointers]
-    known = Kustomizations()
+    known = Kustomizations(link_rule=references.link_rule)
     [outermost] = known.list_roots(root) or [root]
     command = known.format_build(outermost)
     return redaction.redact(error, private, names, phrases=phrases, identifiers=identifiers, command=command)

@@ -12,9 +12,8 @@ from typing import Any, NamedTuple
 
 from lab.manifest.read import Item, format_argument, identify_file, read
 from lab.manifest.workloads import Object, get_mapping, list_mappings
-from labtools import links
 from labtools.fragments import walk_mappings
-from labtools.links import read_if_possible
+from labtools.links import NOTHING_NAMED, LinkRule
 
 NAMES = ("kustomization.yaml", "kustomization.yml", "Kustomization")
 REMOTE_BASE = re.compile(
@@ -51,7 +50,8 @@ class Inclusion(NamedTuple):
 class Kustomization:
     """A kustomization. ``parts`` are its own file, its patches and the other files that only make sense with it."""
 
-    def __init__(self, folder: str, file: str, value: Object) -> None:
+    def __init__(self, folder: str, file: str, value: Object, link_rule: LinkRule) -> None:
+        self._link_rule = link_rule
         self._folder = folder
         self._value = value
         self.namespace = str(value["namespace"]) if value.get("namespace") else None
@@ -99,7 +99,7 @@ class Kustomization:
 
     def _resolve(self, path: object) -> str:
         name = str(path).replace("\0", "")
-        resolved = links.resolve(os.path.join(self._folder, name))
+        resolved = self._link_rule.resolve(os.path.join(self._folder, name))
         is_inside = resolved.startswith(os.path.join(self._folder, ""))
         if os.path.isfile(resolved) and not is_inside:
             self.flags.add("--load-restrictor=LoadRestrictionsNone")
@@ -116,7 +116,7 @@ class Kustomization:
         path = self._resolve(source)
         if os.path.isfile(path):
             self.parts.add(path)
-            objects = _parse_objects(read_if_possible(path))
+            objects = _parse_objects(self._link_rule.read_if_possible(path))
         else:
             objects = _parse_objects(str(source))
         return objects or [{"$patch": None}]
@@ -125,7 +125,8 @@ class Kustomization:
 class Kustomizations:
     """The kustomizations among the files of an input. ``incomplete`` has the roots with resources outside of it."""
 
-    def __init__(self, files: Iterable[str] = ()) -> None:
+    def __init__(self, files: Iterable[str] = (), link_rule: LinkRule = NOTHING_NAMED) -> None:
+        self._link_rule = link_rule
         self._loaded: dict[str, Kustomization | None] = {}
         self._owners: dict[str, str | None] = {}
         self._parts: dict[str, dict[str, str]] = {}
@@ -152,7 +153,7 @@ class Kustomizations:
 
     def _load(self, folder: str) -> Kustomization | None:
         if folder not in self._loaded:
-            self._loaded[folder] = _read_kustomization(folder)
+            self._loaded[folder] = _read_kustomization(folder, self._link_rule)
         return self._loaded[folder]
 
     def _load_listed(self, files: Iterable[str]) -> dict[str, Kustomization]:
@@ -196,11 +197,14 @@ class Kustomizations:
             folder for folder in self._listed if os.path.realpath(folder) not in roots and not self.is_component(folder)
         ]
 
-    def is_overlay(self, folder: str) -> bool:
-        """Return whether a kustomization does more than list manifests, so that it may be deployed by itself."""
+    def is_deployable(self, folder: str) -> bool:
+        """Return whether a kustomization is outermost, or does more than list manifests for another one.
+
+        Of ``all`` -> ``prod`` -> ``base``, where ``base`` only lists manifests, ``all`` and ``prod`` may be deployed.
+        """
         entry = self._load(os.path.realpath(folder))
-        if entry is None:
-            return False
+        if folder in self.roots or entry is None:
+            return folder in self.roots
         return bool(entry.namespace or entry.patches or entry.components) or any(map(os.path.isdir, entry.resources))
 
     def format_build(self, root: str) -> str:
@@ -312,16 +316,16 @@ def find_file_name(folder: str) -> str | None:
     return None
 
 
-def _read_kustomization(folder: str) -> Kustomization | None:
+def _read_kustomization(folder: str, link_rule: LinkRule) -> Kustomization | None:
     name = find_file_name(folder)
     if name is None:
         return None
     file = os.path.join(folder, name)
-    objects = _parse_objects(read_if_possible(file))
+    objects = _parse_objects(link_rule.read_if_possible(file))
     # Flux has an unrelated kind of the same name.
     if not objects or "fluxcd.io" in str(objects[0].get("apiVersion")):
         return None
-    return Kustomization(folder, file, objects[0])
+    return Kustomization(folder, file, objects[0], link_rule)
 
 
 def _is_deciding(patch: Any) -> bool:

@@ -28,6 +28,7 @@ from labtools.kustomize import mirror
 from labtools.kustomize.errors import explain_error
 from labtools.kustomize.kustomizations import NAMES, find_file_name
 from labtools.kustomize.references import References
+from labtools.links import NOTHING_NAMED, LinkRule
 from labtools.unjudged.gaps import KUSTOMIZATION, Gap, Unjudged
 
 _SEPARATOR = re.compile(r"^---\n", re.MULTILINE)
@@ -45,7 +46,7 @@ class BuiltDocument(NamedTuple):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class KustomizeBuild:
-    """The documents of the kustomization in ``folder``, or its ``failure``. Before a build, it has neither."""
+    """The documents of the kustomization in ``folder``, or its ``failure``. It may be only planned."""
 
     folder: str
     references: References
@@ -53,9 +54,12 @@ class KustomizeBuild:
     failure: Unjudged | None = None
 
     @classmethod
-    def plan(cls, folder: str) -> KustomizeBuild:
-        """Return a kustomization that is not built yet."""
-        return cls(folder=folder, references=References(folder))
+    def plan(cls, folder: str, link_rule: LinkRule = NOTHING_NAMED) -> KustomizeBuild:
+        """Return a kustomization that is not built yet. One with a link that leaves the input has already failed."""
+        references = References(folder, link_rule)
+        link = references.leaving_link
+        failure = Unjudged(Gap.LINK, folder, KUSTOMIZATION, links.describe(link)) if link else None
+        return cls(folder=folder, references=references, failure=failure)
 
     def name_file(self, path: str) -> str:
         """Return the name of one of its files, in the way in which ``folder`` is named."""

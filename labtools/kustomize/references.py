@@ -12,14 +12,13 @@ from typing import NamedTuple
 
 import yaml
 
-from lab.core.texts import UnreadableText
+from lab.core.texts import UnreadableText, read_text
 from lab.manifest.read import Item, read
 from lab.manifest.workloads import Object, get_mapping, list_mappings
 from lab.manifest.yaml_values import read_values
-from labtools import links
 from labtools.external.redaction import hide_credentials
 from labtools.kustomize.kustomizations import NAMES, REMOTE_BASE
-from labtools.links import read_text
+from labtools.links import NOTHING_NAMED, LinkRule
 
 _URL = re.compile(r"\s*https?:", re.IGNORECASE)
 _BASE_KEYS = ("resources", "bases", "components")
@@ -56,7 +55,8 @@ class References:
     are kustomizations, patches and settings. ``obstacles`` say why a build might use the network.
     """
 
-    def __init__(self, root: str) -> None:
+    def __init__(self, root: str, link_rule: LinkRule = NOTHING_NAMED) -> None:
+        self.link_rule = link_rule
         self.files: set[str] = set()
         self.folders: set[str] = set()
         self.resources: set[str] = set()
@@ -131,7 +131,7 @@ class References:
         for chart in charts:
             self.charts.append(InflatedChart(folder, {**get_mapping(obj, "helmGlobals"), **chart}))
             home = os.path.join(folder, str(self.charts[-1].settings.get("chartHome") or "charts"))
-            self.leaving_link = self.leaving_link or links.search_folder(home)
+            self.leaving_link = self.leaving_link or self.link_rule.search_folder(home)
             names = [chart.get("valuesFile"), chart.get("values")]
             if isinstance(further := chart.get("additionalValuesFiles"), list):
                 names += further
@@ -141,7 +141,7 @@ class References:
     def _resolve(self, folder: str, name: str) -> str:
         """Return the path of a name. As in Kustomize, ``..`` is resolved before links."""
         path = os.path.normpath(os.path.join(folder, name.replace("\0", "")))
-        if link := links.find_leaving_link(path) or links.find_git_path(path):
+        if link := self.link_rule.find_leaving_link(path) or self.link_rule.find_git_path(path):
             self.leaving_link = link
             return ""
         target = os.path.realpath(path)
@@ -156,7 +156,7 @@ class References:
     def _read_scalars(self, file: str, folder: str) -> list[tuple[str, str]]:
         if not os.path.exists(file):
             return []
-        if link := links.find_leaving_link(file):
+        if link := self.link_rule.find_leaving_link(file):
             self.leaving_link = link
             return []
         if not os.path.isfile(file):

@@ -6,7 +6,7 @@ from dataclasses import replace
 from lab.core.model import UsageError
 from lab.manifest.workloads import ScopeWarning, Workload
 from labtools.pods.finder import PodFinder
-from labtools.unjudged.unevaluated import format_groups, format_problems, suggest_rendering
+from labtools.unjudged.unevaluated import format_groups, format_problems
 
 NO_PODS = "no pod or pod template found; if an operator creates the pods, use `kubectl get pods -o yaml | lab why -`"
 
@@ -53,6 +53,4 @@ def require_workloads(finder: PodFinder, found: Sequence[Workload], placed: Sequ
     if not placed:
         lines = [f"{source}: {NO_PODS}"]
         lines += [line for line, _ in format_groups(finder.account.unevaluated)]
-        if suggestion := suggest_rendering(finder.account.unevaluated):
-            lines += ["", suggestion.strip()]
         raise UsageError("\n".join(lines))

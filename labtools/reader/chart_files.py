@@ -3,12 +3,12 @@
 import os
 import re
 
+from lab.core.texts import read_if_possible
 from lab.manifest.read import MANIFEST_SUFFIXES
 from labtools.fragments import has_sign_of_pods
 from labtools.helm.chart import Chart
 from labtools.helm.charts import CHART_FILE, DEFAULT_FILES, name_in_chart
 from labtools.helm.known_charts import Charts
-from labtools.links import read_if_possible
 from labtools.reader.listing import ListedFile
 from labtools.reader.objects import has_object
 

@@ -52,7 +52,8 @@ def add_parts(renderings: Sequence[ChartRendering], selection: InputSelection) -
         if isinstance(part, ObjectPart) and (part.item.file, part.group_kind) in changed and part.key not in repeated:
             lists[0][index] = replace(part, role=Role.BASE)
     _add_repetitions(lists)
-    return [replace(rendering, parts=parts) for rendering, parts in zip(renderings, lists, strict=True)]
+    pairs = zip(renderings, lists, strict=True)
+    return [replace(rendering, parts=parts, is_empty=not parts) for rendering, parts in pairs]
 
 
 def _add_repetitions(lists: Sequence[list[Part]]) -> None:
@@ -73,13 +74,14 @@ def _list_parts(rendering: ChartRendering, selection: InputSelection) -> Iterato
 def make_source(job: RenderingJob, template: str, texts: Sequence[str], selection: InputSelection) -> Source:
     """Return what a template has rendered. It is empty if the template is excluded, or is read as it is written."""
     chart, variant, *_ = job
+    defaults = [chart.chart.location.join("values.yaml").name] if chart.chart.values else []
     unit = DeployedUnit(
         name=f"{chart.folder} with {variant.name}" if variant.files else chart.folder,
         folder=chart.folder,
         is_rendered=True,
         is_chart=True,
         workload_sources=frozenset([os.path.realpath(chart.folder)]),
-        settings=(*(file.name for file in variant.files), chart.chart.location.join("values.yaml").name),
+        settings=(*(file.name for file in variant.files), *defaults),
         values="" if variant.files == tuple(selection.values) else variant.name,
         fit=variant.fit,
     )
@@ -92,7 +94,7 @@ def make_source(job: RenderingJob, template: str, texts: Sequence[str], selectio
         unit=unit,
         role=variant.role,
         selected_namespace=selection.namespace,
-        key=selection.make_key(f"{unit.name}: {template}"),
+        key=f"{unit.name}: {template}",
     )
 
 

@@ -7,22 +7,20 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from lab.core.model import UsageError
-from lab.core.texts import format_file_name
+from lab.core.texts import format_file_name, read_if_possible
 from lab.manifest.read import identify_file
-from labtools.external.programs import ToolFailure, ToolResult
 from labtools.helm.chart import Chart
 from labtools.helm.charts import CHART_FILE, name_in_chart
-from labtools.helm.dependencies import ChartDownloader
-from labtools.helm.known_charts import Charts
 from labtools.helm.values_files import ValuesFile
-from labtools.links import read_if_possible
 from labtools.reader.chart_files import find_innermost_chart, is_replaced_by_chart
 from labtools.reader.fits import rate_fits
 from labtools.reader.listing import ListedFile, Listing
 from labtools.reader.objects import has_top_level_object
 from labtools.reader.parts import Fit, Role
-from labtools.reader.values import find_values_gap, has_key_of, has_values_name, is_template, list_values_files
+from labtools.reader.values import ValuesFinder, find_values_gap, has_key_of, has_values_name, is_template
 from labtools.unjudged.gaps import VALUES_FILE, Gap, Unjudged
+lazy from labtools.external.programs import ToolFailure, ToolResult
+lazy from labtools.helm.dependencies import ChartDownloader
 
 _TRIAL_FOLDERS = ("ci/", "example", "test")
 """The values in these directories of a chart only try it out."""
@@ -53,6 +51,8 @@ class ChartInput:
     """That of the download of its dependencies."""
     is_subchart: bool = False
     """Whether it lies in ``charts`` of another chart of the input, whose rendering has the pods that are deployed."""
+    is_parent: bool = False
+    """Whether the input has only whole subcharts of it. Those get its values, but their pods need no parent."""
 
 
 @dataclass
@@ -61,17 +61,19 @@ class FoundCharts:
 
     inputs: list[ChartInput] = field(default_factory=list)
     gaps: list[Unjudged] = field(default_factory=list)
-    files: set[object] = field(default_factory=set)
-    """The identities of the files for which the rendering of a chart stands."""
+    files: dict[object, str] = field(default_factory=dict)
+    """The identities of the files for which a rendering stands, each with its chart unless it is a values file."""
     data: set[object] = field(default_factory=set)
     """The plain manifests that a template may read, and that are also read as they are written."""
     other_values: dict[str, list[str]] = field(default_factory=dict)
     """The values files of each chart, also those with which it is not rendered."""
+    reserved_values: list[str] = field(default_factory=list)
+    """The values files beside several charts with which only the chart of their name is rendered."""
 
     def add_gap(self, path: str, gap: Gap) -> None:
         """Name a values file that is not rendered. One beside several charts is named once."""
         part = Unjudged(gap, format_file_name(path), VALUES_FILE)
-        self.files.add(identify_file(path))
+        self.files.setdefault(identify_file(path), "")
         if part not in self.gaps:
             self.gaps.append(part)
 
@@ -88,21 +90,25 @@ class ChartFinder:
     """
 
     listing: Listing
-    known: Charts
     values: Sequence[ValuesFile]
     downloader: ChartDownloader | None
-    includes_parents: bool
+    renders: bool
 
     def find(self) -> FoundCharts:
         """Return the charts with their values, and the files that belong to them."""
         found = FoundCharts()
         chart_files = [path for path, _ in self.listing.files.values() if os.path.basename(path) == CHART_FILE]
-        whole = [Path(os.path.normpath(path)).parent for path in chart_files]
-        nested = [str(folder) for folder in whole if folder.parent.name == "charts" and folder.parent.parent in whole]
-        outermost = [str(folder) for folder in whole if str(folder) not in nested]
-        charts = self._open(self._list_folders(outermost, found))
+        whole = [str(Path(os.path.normpath(path)).parent) for path in chart_files]
+        nested = [folder for folder in whole if self._is_in_parent(Path(folder))]
+        outermost = [folder for folder in whole if not self._is_in_parent(Path(folder))]
+        folders, parents = self._list_folders(outermost, found)
+        charts = self._open([*folders, *parents] if self.renders else folders)
         _require_values(self.values, has_chart=bool(charts))
+        if not self.renders:
+            found.inputs = [ChartInput(folder=folder, chart=chart, variants=()) for folder, chart in charts.items()]
+            return found
         subcharts = self._open(nested)
+        values_finder = ValuesFinder(self.listing.charts)
         included = {os.path.realpath(folder) for folder in subcharts}
         for chart in charts.values():
             included.update(os.path.realpath(part.location.file) for part, path in chart.walk() if path)
@@ -111,8 +117,8 @@ class ChartFinder:
             is_subchart = folder not in charts
             role = Role.BASE if os.path.realpath(folder) in included else Role.DEPLOYED
             variants = [Variant(files=() if is_subchart else tuple(self.values), role=role)]
-            deployed_with = self.known.find(folder) if is_subchart else folder
-            paths = self._list_other_values(folder, chart)
+            deployed_with = self.listing.charts.find(folder) if is_subchart else folder
+            paths = self._select_values(values_finder.list_files(folder, chart))
             found.other_values[folder] = paths
             if deployed_with in overridden:
                 self._add_unused_values(paths, found)
@@ -120,13 +126,30 @@ class ChartFinder:
                     continue
             else:
                 variants += self._list_variants(folder, chart, paths, found)
-            found.files.update(identify_file(file.path) for variant in variants for file in variant.files)
+            for file in (file for variant in variants for file in variant.files):
+                found.files.setdefault(identify_file(file.path), "")
             failure = download_dependencies(chart, self.downloader)
-            entry = ChartInput(folder=folder, chart=chart, variants=variants, failure=failure, is_subchart=is_subchart)
+            entry = ChartInput(
+                folder=folder,
+                chart=chart,
+                variants=variants,
+                failure=failure,
+                is_subchart=is_subchart,
+                is_parent=folder in parents,
+            )
             found.inputs.append(entry)
         found.inputs = _rate_guesses(found.inputs)
         self._account_for_values(found)
+        used = dict.fromkeys(variant.name for entry in found.inputs for variant in entry.variants[1:])
+        found.reserved_values = [file for file in used if os.path.realpath(file) in values_finder.reserved]
         return found
+
+    def _is_in_parent(self, folder: Path) -> bool:
+        """Return whether a chart lies in ``charts`` of another one in the input, even if that is excluded."""
+        parent = folder.parent.parent
+        return (
+            folder.parent.name == "charts" and (parent / CHART_FILE).is_file() and self.listing.has_folder(str(parent))
+        )
 
     def _account_for_values(self, found: FoundCharts) -> None:
         """Name the values files of the input that are likely for no chart, and no others."""
@@ -141,42 +164,45 @@ class ChartFinder:
         """Return the charts in some directories, without libraries, excluded ones and those with a leaving link."""
         charts = {}
         for folder in folders:
-            chart = self.known.open(folder)
+            chart = self.listing.charts.open(folder)
             is_excluded = self.listing.exclusions.exclude(os.path.join(folder, CHART_FILE))
-            if not (chart.is_library or is_excluded or self.listing.find_link(folder)):
+            if not (chart.is_library or is_excluded or self.listing.charts.find_link(folder)):
                 charts[folder] = chart
         return charts
 
-    def _list_folders(self, outermost: Sequence[str], found: FoundCharts) -> list[str]:
-        """Return the ``outermost`` charts and those of which the input has only a part. Add their files to ``found``.
+    def _list_folders(self, outermost: Sequence[str], found: FoundCharts) -> tuple[list[str], list[str]]:
+        """Return the charts of which the input has a part, and the parents of which it has only whole subcharts.
 
-        If the input is only a subchart, ``includes_parents`` adds its parent, whose values it gets.
+        Add their files to ``found``.
         """
-        folders = {os.path.realpath(folder): folder for folder in outermost}
-        prefixes = tuple(os.path.abspath(folder) + os.sep for folder in outermost)
+        resolve = functools.cache(os.path.realpath)
+        folders = {resolve(folder): folder for folder in outermost}
+        whole = set(folders)
+        parents: dict[str, str] = {}
         for key, listed in self.listing.files.items():
-            folder = self.known.find(os.path.dirname(listed.path)) if listed.path != "-" else None
+            folder = self.listing.charts.find(os.path.dirname(listed.path)) if listed.path != "-" else None
             if folder is None:
                 continue
-            if is_replaced_by_chart(listed, folder, self.known):
-                found.files.add(key)
+            owner = resolve(folder)
+            if owner not in whole:
+                above = Path(resolve(os.path.dirname(listed.path)), CHART_FILE).parents
+                owner = next((str(path) for path in above if str(path) in whole and path.is_relative_to(owner)), owner)
+            if is_replaced_by_chart(listed, folder, self.listing.charts):
+                found.files[key] = owner
             elif self._is_data(listed, folder):
                 found.data.add(key)
-            elif not (self.known.is_part(listed.path, folder) or self._is_named_values(listed)):
+            elif has_values_name(listed.path) and not has_top_level_object(read_if_possible(listed.path)):
+                if not self.renders:
+                    found.files[key] = ""
+            elif not self.listing.charts.is_part(listed.path, folder):
                 continue
-            if self.includes_parents or not os.path.abspath(listed.path).startswith(prefixes):
-                folders.setdefault(os.path.realpath(folder), os.path.normpath(folder))
-        return list(folders.values())
+            (folders if owner == resolve(folder) else parents).setdefault(resolve(folder), os.path.normpath(folder))
+        return list(folders.values()), [folder for path, folder in parents.items() if path not in folders]
 
     def _is_data(self, listed: ListedFile, folder: str) -> bool:
         folder = find_innermost_chart(listed.path, folder)
         name = name_in_chart(listed.path, folder)
-        return not (listed.named or name.startswith("crds/")) and self.known.open(folder).may_read(name)
-
-    def _is_named_values(self, listed: ListedFile) -> bool:
-        if not (listed.named and has_values_name(listed.path)):
-            return False
-        return not has_top_level_object(read_if_possible(listed.path))
+        return not (listed.named or name.startswith("crds/")) and self.listing.charts.open(folder).may_read(name)
 
     def _list_overridden(self, charts: Mapping[str, Chart]) -> list[str]:
         """Return the charts that get only the values of ``-f``: those with one of their keys, or else all."""
@@ -193,10 +219,10 @@ class ChartFinder:
             if self.listing.has(path):
                 found.add_gap(path, Gap.VALUES_UNUSED)
 
-    def _list_other_values(self, folder: str, chart: Chart) -> list[str]:
-        """Return the values files of a chart that are neither excluded nor passed with ``-f``."""
+    def _select_values(self, paths: Sequence[str]) -> list[str]:
+        """Return the values files that are neither excluded nor passed with ``-f``."""
         passed = {identify_file(file.path) for file in self.values}
-        paths = [path for path in list_values_files(folder, chart) if identify_file(path) not in passed]
+        paths = [path for path in paths if identify_file(path) not in passed]
         return [path for path in paths if not self.listing.exclusions.exclude(path)]
 
     def _list_variants(self, folder: str, chart: Chart, paths: Sequence[str], found: FoundCharts) -> list[Variant]:

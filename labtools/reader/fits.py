@@ -7,8 +7,8 @@ A *setting* is the path to a value, such as ``service.port``. Top-level keys tel
 import re
 from collections.abc import Iterable, Iterator, Mapping
 
+from lab.core.texts import read_if_possible
 from labtools.helm.chart import Chart, parse_mapping
-from labtools.links import read_if_possible
 from labtools.reader.parts import Fit
 from labtools.reader.values import list_passed_keys
 

@@ -1,26 +1,25 @@
-"""List the files that the arguments of a command name or contain, and tell what sort of file each is."""
+"""List the files that the arguments of a command name or contain."""
 
 import copy
 import os
+from collections import deque
 from collections.abc import Sequence
 from pathlib import Path
 from typing import NamedTuple
+lazy import subprocess
 
-from lab.core.texts import format_file_name, is_binary
-from lab.manifest.read import MANIFEST_SUFFIXES, find_files, identify_file
+from lab.core.texts import format_file_name, read_text
+from lab.manifest.read import MANIFEST_SUFFIXES, identify_file
 from labtools import links
-from labtools.fragments import has_sign_of_pods, is_documentation, is_test
-from labtools.helm.charts import CHART_FILE, find_chart
-from labtools.helm.known_charts import find_link
+from labtools.helm.charts import CHART_FILE
+from labtools.helm.known_charts import Charts
 from labtools.kustomize.kustomizations import NAMES
-from labtools.links import read_if_possible, read_text
 from labtools.unjudged.exclusions import Exclusions
 from labtools.unjudged.gaps import CHART, Gap, Unjudged
 
-ANY_SUFFIX = ("",)
-ARCHIVES = (".tgz", ".tar", ".zip", ".gz", ".bz2", ".xz", ".zst")
 _VERSION_CONTROL = (".git", ".hg", ".svn", ".jj")
 _CACHE_MARKERS = ("CACHEDIR.TAG", "pyvenv.cfg")
+_GIT_TIMEOUT_S = 10
 
 
 class ListedFile(NamedTuple):
@@ -31,35 +30,37 @@ class ListedFile(NamedTuple):
 
 
 class Listing:
-    """The distinct files of some paths by their identity, and what was not entered or not read."""
+    """The distinct files of some paths by their identity, and what was not entered or not read.
 
-    def __init__(self, paths: Sequence[str] = (), exclusions: Exclusions | None = None) -> None:
+    No listed file lies behind a link that the ``link_rule`` refuses, unless an argument names it. That rule also lets
+    links lead into the paths that are ``also_named``, such as those of ``-f``.
+    """
+
+    def __init__(
+        self, paths: Sequence[str] = (), exclusions: Exclusions | None = None, also_named: Sequence[str] = ()
+    ) -> None:
         self.paths = paths
         self.exclusions = exclusions or Exclusions()
-        self._streams: dict[str, str] = {}
+        self.link_rule = links.LinkRule([*paths, *also_named])
+        self.charts = Charts(self.link_rule)
         self.files: dict[object, ListedFile] = {}
         self.unentered: list[str] = []
-        self.unreadable: list[Unjudged] = []
-        links.allow(paths)
-        self._chart_by_folder: dict[str, str | None] = {}
-        self._link_by_chart: dict[str, str | None] = {}
+        self.unreadable: dict[Unjudged, None] = {}
+        self._streams: dict[str, str] = {}
+        self._roots = {Path(os.path.realpath(path)) for path in paths if path != "-"}
+        self._folders: set[object] = set()
+        linked: deque[str] = deque()
         for path in paths:
             if os.path.isdir(path):
-                for file in find_files(path, self._add_error, ANY_SUFFIX, on_skip=self._add_unentered):
-                    self._add(file, named=False)
+                linked += self._walk(path)
             else:
                 self._add(path, named=True)
-
-    def __setstate__(self, state: dict[str, object]) -> None:
-        """The process of a droplet gets a copy, and may read the same paths."""
-        vars(self).update(state)
-        links.allow(self.paths)
-
-    def find_link(self, chart: str) -> str | None:
-        """Return a link through which helm would leave the input from a chart."""
-        if chart not in self._link_by_chart:
-            self._link_by_chart[chart] = find_link(chart)
-        return self._link_by_chart[chart]
+        # The links come last, so that a directory of the input keeps its own name.
+        while linked:
+            path = linked.popleft()
+            if (target := Path(os.path.realpath(path))) not in self._roots:
+                self._roots.add(target)
+                linked += self._walk(path)
 
     @property
     def name(self) -> str:
@@ -85,35 +86,57 @@ class Listing:
         """Return whether a file is listed, by any of its names."""
         return identify_file(file) in self.files
 
+    def has_folder(self, folder: str) -> bool:
+        """Return whether the walk has entered a directory. It enters none for an argument that is a file."""
+        return identify_file(folder) in self._folders
+
     def contains(self, file: str) -> bool:
-        """Return whether the real path of a file is an argument or lies below one, even if it is excluded or hidden.
+        """Return whether a file really lies in an argument or in a linked directory, even if it is excluded."""
+        path = Path(os.path.realpath(file))
+        return not self._roots.isdisjoint((path, *path.parents))
 
-        A symbolic link in a directory does not make its target a part of the input.
-        """
-        arguments = (os.path.join(os.path.realpath(path), "") for path in self.paths if path != "-")
-        return os.path.join(os.path.realpath(file), "").startswith(tuple(arguments))
+    def _walk(self, root: str) -> list[str]:
+        """Add the files of the directories that were not read yet. Return the links to follow from them."""
+        linked: list[str] = []
+        for directory, folders, names in os.walk(root, onerror=self._add_error):
+            if self.has_folder(directory):
+                folders.clear()
+                continue
+            # A link can give an excluded directory a name that is not excluded.
+            if not self.exclusions.matches(directory, is_directory=True):
+                self._folders.add(identify_file(directory))
+            folders[:] = [name for name in sorted(folders) if self._should_enter(os.path.join(directory, name))]
+            linked += filter(os.path.islink, (os.path.join(directory, name) for name in folders))
+            for name in sorted(names):
+                if not name.startswith((".#", "._")):
+                    self._add(os.path.join(directory, name), named=False)
+        return linked
 
-    def _add_unentered(self, folder: str) -> None:
+    def _should_enter(self, folder: str) -> bool:
+        """Return whether a team may deploy what is in a directory, such as ``.helm``. Record one that is left out."""
+        name = os.path.basename(folder)
+        is_hidden = name.startswith(".")
+        if not (is_hidden or os.path.islink(folder)):
+            return True
         if is_tool_directory(folder) or self.exclusions.exclude(folder, is_directory=True):
-            return
-        if not self._refuse(folder, Gap.NOT_ENTERED, "folder"):
+            return False
+        if self._refuse(folder, Gap.NOT_ENTERED, "folder"):
+            return False
+        if name == ".terraform" or (is_hidden and _is_ignored_by_git(folder)):
             self.unentered.append(folder)
+            return False
+        return True
 
     def _refuse(self, path: str, gap: Gap, noun: str) -> bool:
         """Return whether a link leaves the input from a path or from its chart, and record that."""
-        folder = os.path.dirname(path)
-        if folder not in self._chart_by_folder:
-            self._chart_by_folder[folder] = find_chart(folder)
-        chart = self._chart_by_folder[folder]
-        if chart and (link := self.find_link(chart)):
+        chart = self.charts.find(os.path.dirname(path))
+        if chart and (link := self.charts.find_link(chart)):
             if self.exclusions.exclude(os.path.join(chart, CHART_FILE)):
                 return True
             path, gap, noun = chart, Gap.LINK, CHART
-        elif not (link := links.find_leaving_link(path)):
+        elif not (link := self.link_rule.find_leaving_link(path) if os.path.islink(path) else None):
             return False
-        entry = Unjudged(gap, format_file_name(os.path.normpath(path)), noun, links.describe(link))
-        if entry not in self.unreadable:
-            self.unreadable.append(entry)
+        self.unreadable[Unjudged(gap, format_file_name(os.path.normpath(path)), noun, links.describe(link))] = None
         return True
 
     def _add(self, file: str, *, named: bool) -> None:
@@ -134,7 +157,7 @@ class Listing:
         if self.exclusions.exclude(error.filename, is_directory=True):
             return
         file = format_file_name(error.filename)
-        self.unreadable.append(Unjudged(Gap.UNREADABLE, file, "folder", f"cannot be read: {error.strerror}"))
+        self.unreadable[Unjudged(Gap.UNREADABLE, file, "folder", f"cannot be read: {error.strerror}")] = None
 
 
 def is_manifest(file: str) -> bool:
@@ -142,24 +165,24 @@ def is_manifest(file: str) -> bool:
     return file.lower().endswith(MANIFEST_SUFFIXES) or os.path.basename(file) in NAMES
 
 
-def is_text_file(path: str) -> bool:
-    """Return whether a path is a regular file that is not binary."""
-    return os.path.isfile(path) and not links.find_leaving_link(path) and not is_binary(path)
-
-
 def is_tool_directory(folder: str) -> bool:
     """Return whether a directory belongs to version control, or is a cache or a virtual environment."""
-    if os.path.basename(folder) in _VERSION_CONTROL:
+    if os.path.basename(folder).casefold() in _VERSION_CONTROL:
         return True
     return any(Path(folder, name).exists() for name in _CACHE_MARKERS)
 
 
-def may_create_pods(file: str) -> bool:
-    """Return whether a file is a kustomization, or text that may create or patch pods."""
-    if not is_text_file(file):
+def _is_ignored_by_git(folder: str) -> bool:
+    """Ask git. Without its answer, a directory is not ignored, and neither is one with a tracked file."""
+    # The input can have a bare repository whose settings name a program, and a hook sets GIT_DIR.
+    settings = ["-c", "core.fsmonitor=false", "-c", "safe.bareRepository=explicit"]
+    environment = {name: value for name, value in os.environ.items() if name not in ("GIT_DIR", "GIT_INDEX_FILE")}
+    parent, name = os.path.split(folder)
+    command = ["git", *settings, "-C", parent, "check-ignore", "--quiet", "--", name]
+    try:
+        result = subprocess.run(
+            command, env=environment, stdin=subprocess.DEVNULL, capture_output=True, timeout=_GIT_TIMEOUT_S, check=False
+        )
+    except OSError, subprocess.TimeoutExpired:
         return False
-    if os.path.basename(file) in NAMES:
-        return True
-    if is_documentation(file) or is_test(file):
-        return False
-    return has_sign_of_pods(read_if_possible(file))
+    return result.returncode == 0

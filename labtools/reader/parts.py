@@ -2,6 +2,7 @@
 
 import enum
 import hashlib
+import os
 import pickle
 from dataclasses import dataclass, field
 from typing import ClassVar
@@ -19,6 +20,12 @@ class Role(enum.Enum):
     """Something else builds on it, so it need not be complete. It can still be deployed alone."""
     MAYBE_PATCH = enum.auto()
     """Its name or its place suggests a patch. It is one if the API servers find it incomplete."""
+    PATCH = enum.auto()
+    """A kustomization lists it as a patch, and was not built."""
+    DATA = enum.auto()
+    """A chart or a kustomization may store its file in a ConfigMap or a Secret."""
+    UNRENDERED = enum.auto()
+    """Its file is input for helm or Kustomize, such as a template or values. Only their output is deployed."""
 
 
 class Fit(enum.Enum):
@@ -50,6 +57,11 @@ class DeployedUnit:
     values: str = ""
     """The values file that tells it from other renderings of its chart."""
     fit: Fit = Fit.CERTAIN
+
+    @classmethod
+    def from_file(cls, file: str) -> DeployedUnit:
+        """Return the unit that is one file."""
+        return cls(name=file, folder=os.path.dirname(file) or ".")
 
     @property
     def overlay(self) -> str | None:

@@ -28,12 +28,17 @@ _SHARED_NAME = re.compile(r"contains \S+ \S*[Rr]elease\.?Name")
 
 
 class RenderingJob(NamedTuple):
-    """A chart with some values, for a ``version`` or for the server of a ``kubeconfig``."""
+    """A chart with some values, for a ``version`` or for the server of a ``kubeconfig``.
+
+    A release for a server is named after its chart, and so is one that ``is_named``. Any other keeps helm's
+    placeholder, which is a part of the fingerprints of a scan.
+    """
 
     chart: ChartInput
     variant: Variant
     version: str = ""
     kubeconfig: Path | None = None
+    is_named: bool = False
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -46,6 +51,7 @@ class ChartRendering:
     error: str
     gap: Gap | None
     """The cause of that error, unless it is a template or the schema of the values."""
+    is_empty: bool
     parts: Sequence[Part] = ()
     """See :mod:`labtools.reader.chart_parts`."""
 
@@ -65,18 +71,20 @@ def render_all(jobs: Sequence[RenderingJob], selection: InputSelection) -> list[
             error = f"found in Chart.yaml, but missing in charts/ directory: {names}"
         elif error:
             error = explain_error(error, job.chart.chart, job.variant.files, job.version)
-        renderings.append(ChartRendering(job=job, call=call, output=result.output, error=error, gap=gap))
+        output = result.output
+        renderings.append(
+            ChartRendering(job=job, call=call, output=output, error=error, gap=gap, is_empty=not output.strip())
+        )
     return renderings
 
 
 def _plan(job: RenderingJob, selection: InputSelection) -> TemplateCall:
-    """Return the call for a job. The fingerprints of a scan have helm's placeholder for the release."""
     chart = job.chart.chart
     return TemplateCall(
         chart=chart,
         version=job.version,
         kubeconfig=job.kubeconfig,
-        release=_name_release(chart) if selection.is_exhaustive else "",
+        release=_name_release(chart) if job.kubeconfig or job.is_named else "",
         namespace=selection.namespace,
         values=tuple(os.path.abspath(file.path) for file in job.variant.files),
         skips_schema=may_fetch_schema(chart),

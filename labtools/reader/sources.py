@@ -1,7 +1,6 @@
 """Parse a file, the output of a kustomization or that of a template. All commands get their objects from here."""
 
 import functools
-import os
 import re
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
@@ -31,6 +30,8 @@ class Source:
     """A file as it is written, or what helm or Kustomize has rendered from it."""
 
     file: str
+    path: str = ""
+    """From where a file was read. ``file`` is fit to print."""
     excerpts: Sequence[Excerpt]
     unit: DeployedUnit
     role: Role = Role.DEPLOYED
@@ -41,15 +42,20 @@ class Source:
     forced_namespace: str | None = None
     """That of a kustomization which includes the file, and was not built."""
     key: str = ""
-    """What the keys of its objects start with, if an API server is to judge them."""
+    """What the keys of its objects start with."""
     minors: tuple[int, ...] = ()
     """The Kubernetes versions for which a chart renders it like this, unless that is all of them."""
+    unjudged: Unjudged | None = None
+    """Why it is no manifest. An archive or an unreadable file has no text either."""
+    is_replaced: bool = False
+    """Whether the output of an overlay has its objects as they are deployed."""
+    chart: str = ""
+    """The real path of the chart whose rendering stands for it."""
 
     @classmethod
     def from_file(cls, text: str, file: str, *, named: bool = True) -> Source:
         """Return the source that is a whole file."""
-        unit = DeployedUnit(name=file, folder=os.path.dirname(file) or ".")
-        return cls(file=file, excerpts=[Excerpt(text, file)], unit=unit, named=named)
+        return cls(file=file, excerpts=[Excerpt(text, file)], unit=DeployedUnit.from_file(file), named=named)
 
     @property
     def text(self) -> str:
@@ -70,8 +76,7 @@ class Source:
                 yield self.classify(document)
 
     def _parse(self, excerpt: Excerpt) -> Iterable[Item | Problem]:
-        text = RenderedText(excerpt.text) if self.unit.is_rendered else excerpt.text
-        return parse_once(text, excerpt.file) if self.key else read(text, excerpt.file)
+        return parse_rendered(*excerpt) if self.unit.is_rendered else read(*excerpt)
 
     def classify(self, document: Item | Problem) -> Document:
         """Return the part for a document that is meant as an object, and any other document as it is."""
@@ -109,10 +114,10 @@ def get_item(document: ObjectPart | Item) -> Item:
     return document.item if isinstance(document, ObjectPart) else document
 
 
-@functools.lru_cache(maxsize=None, typed=True)
-def parse_once(text: str, file: str) -> list[Item | Problem]:
-    """Return the documents of a text. Most rendered ones are the same for all versions and overlays."""
-    return list(read(text, file))
+@functools.lru_cache(1024)
+def parse_rendered(text: str, file: str) -> list[Item | Problem]:
+    """Return the documents of some output of helm or Kustomize. Most of it is the same for all values and overlays."""
+    return list(read(RenderedText(text), file))
 
 
 def _describe_error(problem: Problem, unit: DeployedUnit) -> Unjudged:
@@ -132,6 +137,8 @@ def _get_namespace(obj: Object) -> str | None:
 
 
 def _find_gap(obj: Object, role: Role) -> Gap | None:
+    if role is Role.PATCH:
+        return Gap.PATCH
     if get_mapping(obj, "sops"):
         return Gap.ENCRYPTED
     if "$patch" in obj and role is Role.MAYBE_PATCH:

@@ -1,4 +1,4 @@
-"""Tell which files have the values of a chart. Other charts have no influence on that.
+"""Tell which files have the values of a chart.
 
 A candidate is a YAML or JSON file that has no object, and is neither a helmfile nor a test of helm-unittest. A chart
 *knows* the top-level keys of its defaults, the names of its dependencies, and ``global``. It *uses* the keys that its
@@ -11,21 +11,25 @@ templates mention as ``.Values.KEY``. For a chart ``shop`` whose defaults have `
     values-blog.yaml         theme: dark            not tried, because it has none of the chart's keys
     envs/prod/values.yaml    image: a               not tried, because it is neither in the chart nor beside it
 
-The check names the last two as unused, unless they fit another chart; see :mod:`.fits`.
+The check names the last two as unused, unless they fit another chart; see :mod:`.fits`. A file beside several charts
+that has the name of one is only for that chart; see :class:`ValuesFinder`.
 """
 
 import functools
 import os
 import re
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping, Sequence
+from itertools import combinations
 from pathlib import Path
 
+from lab.core.formatting import group_pairs
+from lab.core.texts import read_if_possible
 from lab.manifest.read import MANIFEST_SUFFIXES, identify_file
 from labtools.fragments import is_chart_test
 from labtools.gitops.helmfiles import has_helmfile_name
 from labtools.helm.chart import Chart, parse_mapping
 from labtools.helm.charts import CHART_FILE, DEFAULT_FILES, name_in_chart
-from labtools.links import read_if_possible
+from labtools.helm.known_charts import Charts
 from labtools.reader.listing import Listing, is_tool_directory
 from labtools.reader.objects import has_top_level_object
 from labtools.unjudged.gaps import Gap
@@ -40,13 +44,79 @@ _SELECTED_NAME = re.compile(r'[."]([\w-]+)')
 _VALUES_PATH = re.compile(r"(?:values|\bvalues/(?:[^/]+/)?)[^/]*\.ya?ml$")
 """Such as ``values-prod.yaml``, ``helm-values/nginx.yaml`` or ``values/prod/nginx.yaml``."""
 _MOST_KEYS = 0.5
+_WORD = re.compile("[a-z0-9]+")
+Words = tuple[str, ...]
 
 
-def list_values_files(folder: str, chart: Chart) -> list[str]:
-    """Return the values files in a chart and beside it, without its defaults."""
-    paths = [*_list_inside(folder, chart), *_list_beside(folder, chart)]
-    defaults = {identify_file(os.path.join(folder, name)) for name in DEFAULT_FILES}
-    return [os.path.normpath(path) for path in paths if identify_file(path) not in defaults]
+class ValuesFinder:
+    """Finds the values files of charts. It sorts out the files of a directory once, for all the charts in it.
+
+    Beside the charts ``web``, ``web-api`` and ``db``::
+
+        values-web.yaml              only for web
+        values/web-api-prod.yaml     only for web-api, which is the longest name in it
+        values-prod.yaml             for each chart of which it has a key
+    """
+
+    def __init__(self, known: Charts) -> None:
+        self._known = known
+        self._beside: dict[str, dict[str, list[str]]] = {}
+        self.reserved: set[str] = set()
+        """The real paths of the files that other charts do not get because of their names."""
+
+    def list_files(self, folder: str, chart: Chart) -> list[str]:
+        """Return the values files in a chart and beside it, without its defaults."""
+        paths = [*_list_inside(folder, chart), *self._list_beside(folder, chart)]
+        defaults = {identify_file(os.path.join(folder, name)) for name in DEFAULT_FILES}
+        return [os.path.normpath(path) for path in paths if identify_file(path) not in defaults]
+
+    def _list_beside(self, folder: str, chart: Chart) -> list[str]:
+        """Return the values files in the directory above a chart, and in ``values`` there."""
+        folder = os.path.realpath(folder) if Path(folder).is_symlink() else folder
+        parent = os.path.normpath(os.path.join(folder, os.pardir))
+        if parent not in self._beside:
+            self._beside[parent] = self._assign_files(Path(parent))
+        by_chart = self._beside[parent]
+        shared = [path for path in by_chart.get("", ()) if _is_values_beside(path, chart)]
+        return sorted([*by_chart.get(os.path.realpath(folder), ()), *shared], key=Path)
+
+    def _assign_files(self, parent: Path) -> dict[str, list[str]]:
+        """Return the files by the real path of the chart whose name they have. The others have an empty key."""
+        entries = [*parent.glob("[!.]*"), *parent.glob("values/*")]
+        files = [str(entry) for entry in entries if entry.name != CHART_FILE and entry.name.endswith(MANIFEST_SUFFIXES)]
+        files = [file for file in files if not self._known.link_rule.find_leaving_link(file)]
+        folders = [path.parent for path in parent.glob(f"*/{CHART_FILE}")] if files else []
+        charts = [chart for folder in folders if not (chart := self._known.open(str(folder))).is_library]
+        by_name = group_pairs((name, chart) for chart in charts for name in _list_names(chart))
+        pairs = []
+        for file in files:
+            owners = _find_owners(file, by_name) if len(charts) > 1 else set()
+            pairs += [(owner, file) for owner in owners or [""]]
+            if owners:
+                self.reserved.add(os.path.realpath(file))
+        return group_pairs(pairs)
+
+
+def _list_names(chart: Chart) -> set[Words]:
+    return {_split_words(chart.name), _split_words(os.path.basename(chart.location.file))}
+
+
+def _split_words(name: str) -> Words:
+    return tuple(_WORD.findall(name.lower()))
+
+
+def _find_owners(file: str, by_name: Mapping[Words, Sequence[Chart]]) -> set[str]:
+    """Return the real paths of the charts with the longest name in that of a file, among those that can use it."""
+    words = _split_words(Path(file).stem)
+    names = [words[start:stop] for start, stop in combinations(range(len(words) + 1), 2)]
+    matches = [(len("-".join(name)), chart) for name in names for chart in by_name.get(name, ())]
+    by_length = group_pairs(match for match in matches if _is_values_beside(file, match[1]))
+    return {os.path.realpath(chart.location.file) for chart in by_length[max(by_length)]} if by_length else set()
+
+
+def _is_values_beside(path: str, chart: Chart) -> bool:
+    """A file needs one of the chart's keys. Otherwise, every chart of a collection would be rendered with it."""
+    return resembles_values(path, chart) and has_key_of(path, chart)
 
 
 def _list_inside(folder: str, chart: Chart) -> list[str]:
@@ -58,17 +128,6 @@ def _list_inside(folder: str, chart: Chart) -> list[str]:
         files = [os.path.join(directory, name) for name in sorted(names) if not name.startswith((".#", "._"))]
         paths += [path for path in files if _is_values_inside(path, name_in_chart(path, folder), chart)]
     return paths
-
-
-def _list_beside(folder: str, chart: Chart) -> list[str]:
-    """Return the values files in the directory above a chart, and in ``values`` there.
-
-    Each needs one of the chart's keys. Otherwise, every chart of a collection would be rendered with every file.
-    """
-    parent = Path(os.path.realpath(folder) if Path(folder).is_symlink() else folder, os.pardir)
-    entries = sorted([*parent.glob("[!.]*"), *parent.glob("values/*")])
-    paths = [str(entry) for entry in entries if entry.name != CHART_FILE]
-    return [path for path in paths if resembles_values(path, chart) and has_key_of(path, chart)]
 
 
 def _is_values_inside(path: str, name: str, chart: Chart) -> bool:
@@ -87,7 +146,9 @@ def _is_values_inside(path: str, name: str, chart: Chart) -> bool:
         .ci.yaml       image: a, jobs: a   False: hidden, and one key is foreign
         config.yaml    image: a, port: 1   False: a template reads it, and only half of its keys are known
     """
-    if name.startswith(_NO_VALUES_FOLDERS) or not (share := _rate_values(path, chart)):
+    if name.startswith(_NO_VALUES_FOLDERS) or (os.path.islink(path) and chart.link_rule.find_leaving_link(path)):
+        return False
+    if not (share := _rate_values(path, chart)):
         return False
     text = read_if_possible(path)
     has_known_key = _rate_keys(_read_keys(text), chart) > 0
@@ -101,7 +162,7 @@ def _is_values_inside(path: str, name: str, chart: Chart) -> bool:
 def find_values_gap(path: str, name: str, chart: Chart, listing: Listing) -> Gap | None:
     """Return why a chart is not rendered with one of its values files.
 
-    The file is hidden and no argument names it, or it is encrypted. Or it may be data: a template passes it to
+    The file is hidden and not in the input, or it is encrypted. Or it may be data: a template passes it to
     ``.Files``, and it does not have the name of a values file.
     """
     if _HIDDEN.search(name) and not listing.has(path):

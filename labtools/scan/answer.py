@@ -15,8 +15,8 @@ from labtools.scan.diagnosis import RUNNER_CONFIG, TEMPLATE, ScanDiagnosis, Sour
 from labtools.scan.facts import EMPTY_BLOCK, select_column
 from labtools.scan.producers import RUNNER
 from labtools.unjudged.account import InputAccount
-from labtools.unjudged.gaps import Gap
-from labtools.unjudged.unevaluated import describe_unevaluated, format_count, format_remedy
+from labtools.unjudged.gaps import Gap, Unjudged
+from labtools.unjudged.unevaluated import describe_unevaluated, format_count
 
 Line = tuple[str, str]
 """A line of output and its style: affected, possible, fine, fix or plain."""
@@ -136,8 +136,8 @@ class Report:
     flags: tuple[str, ...] = ()
     default_charts: int = 0
     """The number of charts that were rendered with only their default values."""
-    has_unseen_chart: bool = False
-    """Whether a directory of the input has a chart that was neither rendered nor scanned with ``--templates``."""
+    unseen: Sequence[Unjudged] = ()
+    """The gaps that keep the scan from passing; see :mod:`labtools.scan.unseen`."""
 
     @property
     def minors(self) -> list[int]:
@@ -172,7 +172,7 @@ class Report:
             return EXIT_USAGE
         if self.hits:
             return EXIT_FALSIFIED
-        return EXIT_UNKNOWN if self.has_unseen_chart or self.account.select(Gap.TOOL_MISSING) else EXIT_OK
+        return EXIT_UNKNOWN if self.unseen else EXIT_OK
 
     def group_by_cause(self, diagnoses: Sequence[ScanDiagnosis]) -> list[Culprit]:
         """Group diagnoses by cause, largest group first."""
@@ -183,12 +183,7 @@ class Report:
         text, _ = self.summarize()
         if self.hits or not self.account.unevaluated:
             return text
-        return " ".join([*self.format_missing_programs(), text, format_count(self.account.unevaluated)])
-
-    def format_missing_programs(self) -> list[str]:
-        """Return a line for each program that ``--render`` needed and could not use. They precede the answer."""
-        missing = [entry for entry in self.account.unevaluated if entry.gap is Gap.TOOL_MISSING]
-        return sorted({f"NOT RENDERED: {format_remedy(entry)}" for entry in missing})
+        return f"{text} {format_count(self.account.unevaluated)}"
 
     def summarize(self) -> Line:
         """Return the answer, qualified if the version is newer than the rules, and its style."""
@@ -241,7 +236,7 @@ class Report:
             return f"{good_news} in what was evaluated: {text}.", "possible"
         if self.account.unevaluated:
             return f"Cannot tell: {text}.", "possible"
-        if not self.objects:
+        if not (self.objects or counts):
             return f"Nothing to check: no Kubernetes object in {place}.", "plain"
         if not counts:
             return f"Nothing to check: {text}. For a chart: lab scan --helm CHART -f values.yaml", "plain"

@@ -3,7 +3,6 @@
 import os
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
-from pathlib import Path
 from typing import Any
 
 from lab.core.model import UsageError
@@ -22,11 +21,9 @@ from lab.manifest.read import (
 from lab.manifest.workloads import ContextObject, Workload, get_mapping, get_namespace, is_built_in
 from lab.rules.validation import find_field_errors
 from labtools.fragments import EMBEDDED, RELEVANT
-from labtools.helm.charts import CHART_FILE
 from labtools.helm.values_files import ValuesFile
-from labtools.pods.finder import PodFinder
+from labtools.pods.finder import PodFinder, describe_problem
 from labtools.pods.origins import HELM
-from labtools.pods.recorder import describe_problem
 from labtools.reader.parts import ObjectPart
 from labtools.reader.sources import Document, Source, get_item
 from labtools.reader.walk import InputReader, InputSelection
@@ -38,6 +35,7 @@ from labtools.scan.pods import PodDiagnoses
 from labtools.scan.templates import diagnose_template
 from labtools.scan.terraform import find_runner_version, split_heredocs
 from labtools.scan.unapplied import mark_possible_if_unapplied
+from labtools.scan.unseen import is_unseen
 from labtools.unjudged.gaps import CHART, Gap, Unjudged
 lazy from labtools.cluster.client import ClusterReader, KubectlError
 lazy from labtools.scan.named_charts import NamedChart
@@ -51,7 +49,6 @@ class Scan:
     """Accumulates the diagnoses of several inputs, starting with files, directories and standard input."""
 
     def __init__(self, reader: InputReader, *, templates: bool = False, version: str | None = None) -> None:
-        self._reader = reader
         self._selection = reader.selection
         self.namespace = namespace = reader.selection.namespace
         minor = None if version is None else parse_minor(version)
@@ -61,13 +58,15 @@ class Scan:
         self._templates = templates
         self._pods = PodDiagnoses(self._finder, self.report)
         self._named: dict[str, NamedChart] = {}
+        self._named_paths: set[str] = set()
+        """The real paths of the charts and the values that ``--helm`` has rendered."""
         for source in self._finder.open():
             self.add_source(source)
         self._plain: list[ScanDiagnosis] = []
         """What a scan without rendering finds in the files. No rendering replaces a pipe."""
-        if self._finder.rendering and any(unit.outputs for unit in self._finder.rendering.units):
+        if self._finder.rendering and self._finder.rendering.units:
             files = InputSelection(listing=reader.listing.drop_streams(), namespace=namespace)
-            plain = Scan(InputReader(files, known_charts=reader.known_charts), templates=templates, version=version)
+            plain = Scan(InputReader(files), templates=templates, version=version)
             self._plain = plain.finish(is_final=False).diagnoses
 
     def add_source(self, source: Source) -> None:
@@ -77,17 +76,17 @@ class Scan:
         is_terraform = name.endswith(TERRAFORM)
         is_part = name.endswith(PARTIAL_SUFFIXES) and not may_configure_runners(text, file)
         if is_terraform:
-            heredocs = self._split_terraform(text, file)
+            heredocs = self._split_terraform(source)
             self.report.files += named or bool(heredocs)
             for heredoc in heredocs:
                 documents = map(source.classify, read(heredoc, file))
                 self._add_documents(self._unless_runners(heredoc, file, documents), source)
             return
-        if not named and not self._is_worth_reading(file, is_part=is_part):
-            self.report.files += self._skip_text(text, file)
+        if not named and source.unjudged and not self._is_worth_reading(source, is_part=is_part):
+            self.report.files += self._skip_text(text, source)
             return
         if is_toml(file) and not may_configure_runners(text, file):
-            self._skip_text(text, file)
+            self._skip_text(text, source)
         self.report.files += 1
         if is_part:
             cause = "part of a template: use --templates to scan it unrendered"
@@ -95,7 +94,7 @@ class Scan:
             return
         has_documents = self._add_documents(self._unless_runners(SourceText(text), file, source.read()), source)
         if not (has_documents or may_configure_runners(text, file)):
-            self._finder.skip_scalars(text, file)
+            self._finder.skip_scalars(source)
 
     def _add_documents(self, documents: Iterable[Document], source: Source) -> bool:
         """Scan the documents of a source, and return whether there are any."""
@@ -104,37 +103,38 @@ class Scan:
             if isinstance(document, Problem):
                 self._add_problem(document, source, is_part=False)
             else:
-                self._add_object(document)
+                self._add_object(document, source)
         return document is not None
 
-    def _skip_text(self, text: str, file: str) -> bool:
+    def _skip_text(self, text: str, source: Source) -> bool:
         """Account for text that is not parsed. If it is a template, check its lines and return True."""
-        is_template = self._finder.skip_text(text, file)
+        is_template = self._finder.skip_text(text, source)
         if is_template:
-            self._add_template(SourceText(text), file)
+            self._add_template(SourceText(text), source.file)
         return is_template
 
-    def _split_terraform(self, text: str, file: str) -> list[SourceText]:
+    def _split_terraform(self, source: Source) -> list[SourceText]:
         """Return the heredocs to scan, and account for the rest of a Terraform file."""
+        text, file = source.text, source.file
 
         def is_wanted(heredoc: str) -> bool:
             return "apiVersion:" in heredoc or may_configure_runners(heredoc, file)
 
         heredocs, rest = split_heredocs(text, is_wanted)
-        self._skip_text(rest, file)
+        self._skip_text(rest, source)
         if version := find_runner_version(text):
             self._pods.gitlab.versions[file, None].add(version)
         return heredocs
 
-    def _is_worth_reading(self, file: str, *, is_part: bool) -> bool:
+    def _is_worth_reading(self, source: Source, *, is_part: bool) -> bool:
         """Return whether to scan a file that was found in a directory."""
-        if not file.lower().endswith(SUFFIXES):
+        if not source.file.lower().endswith(SUFFIXES):
             return False
-        return not is_part or self._reads_template(file)
+        return not is_part or self._reads_template(source)
 
     def _add_problem(self, problem: Problem, source: Source, *, is_part: bool) -> None:
         """Scan text that cannot be parsed as a template if that is allowed, or else report it."""
-        is_allowed = (problem.is_template or is_part) and self._reads_template(source.file)
+        is_allowed = (problem.is_template or is_part) and self._reads_template(source)
         is_strict = source.named and not self._templates
         is_template = is_allowed or self._finder.is_unrendered(problem, replace(source, named=is_strict))
         if problem.source is None or not is_template:
@@ -144,12 +144,12 @@ class Scan:
         advice = "; for a definite answer: lab scan --helm CHART -f values.yaml"
         self._add_template(problem.source, source.file, advice)
         if is_part or not RELEVANT.search(source.text):
-            self._finder.skip_text(problem.source.text, source.file)
+            self._finder.skip_text(problem.source.text, source)
         else:
-            self._finder.skip_template_text(problem.source.text, source.file)
+            self._finder.skip_template_text(problem.source.text, source)
 
-    def _reads_template(self, file: str) -> bool:
-        return self._templates or self._finder.is_chart_template(file)
+    def _reads_template(self, source: Source) -> bool:
+        return self._templates or self._finder.is_chart_template(source)
 
     def add_chart(self, chart: str, values: Sequence[ValuesFile]) -> None:
         """Render a Helm chart and scan the output."""
@@ -158,6 +158,7 @@ class Scan:
             self.report.account.add(Unjudged(Gap.PARTLY_READ, chart, error=named.refusal))
         file = f"{HELM}{chart}"
         self._named[file] = named
+        self._named_paths.update(map(os.path.realpath, [chart, *(entry.path for entry in values)]))
         self._finder.scopes.origins.add_named(file)
         self.add_source(Source.from_file(named.manifests, file))
         for entry in named.list_unevaluated():
@@ -189,8 +190,9 @@ class Scan:
     def finish(self, *, is_final: bool = True) -> Report:
         """Apply the LimitRanges and GitLab Runner versions from all inputs, and return the report."""
         self.report.diagnoses = self._pods.finish()
-        if self._finder.rendering or self._named:
-            scans = scan_values_files(self._reader, self._minors) if self._finder.rendering else []
+        rendering = self._finder.rendering
+        if rendering or self._named:
+            scans = scan_values_files(rendering.other_renderings, self._selection) if rendering else []
             RenderedFindings(self._finder, self.report, self._named).complete(self._plain, scans)
         if is_final:
             self.report.diagnoses = [
@@ -203,19 +205,9 @@ class Scan:
                 self._finder.place(*place)
             self._finder.skip_context()
         self.report.account.discard(lambda entry: not self._may_hide_findings(entry))
-        self.report.has_unseen_chart = any(map(self._is_unseen_chart, self.report.account.unevaluated))
+        gaps = self.report.account.unevaluated
+        self.report.unseen = [gap for gap in gaps if is_unseen(gap, self._selection, accepts_templates=self._templates)]
         return self.report
-
-    def _is_unseen_chart(self, entry: Unjudged) -> bool:
-        """A hook passes single files of a chart, which do not ask about the whole of it."""
-        if entry.noun != CHART or not (
-            entry.gap is Gap.LINK or (entry.gap is Gap.NOT_RENDERED and not self._templates)
-        ):
-            return False
-        folders = filter(os.path.isdir, self._finder.listing.paths)
-        chart = Path(entry.file).resolve()
-        is_named = any(chart.is_relative_to(Path(folder).resolve()) for folder in folders)
-        return is_named and not self._finder.exclusions.exclude(os.path.join(entry.file, CHART_FILE))
 
     def _may_hide_findings(self, entry: Unjudged) -> bool:
         """Return whether input that the finder did not evaluate matters to a scan."""
@@ -223,9 +215,8 @@ class Scan:
             return False
         if entry.gap is Gap.SCOPE:
             return entry.subject is not None and entry.subject.kind == "LimitRange"
-        if entry.noun == CHART:
-            rendered = [os.path.realpath(file.removeprefix(HELM)) for file in self._named]
-            return os.path.realpath(entry.file) not in rendered
+        if entry.noun == CHART or entry.chart:
+            return os.path.realpath(entry.file) not in self._named_paths
         return True
 
     def _unless_runners(
@@ -255,7 +246,7 @@ class Scan:
                 self.report.account.add(describe_problem(entry))
         return ()
 
-    def _add_object(self, document: ObjectPart | Item) -> None:
+    def _add_object(self, document: ObjectPart | Item, source: Source) -> None:
         """Scan a document of a file, and account for what that leaves open."""
         item = get_item(document)
         if not self._finder.scopes.is_selected(item.file, get_namespace(item.value)):
@@ -264,12 +255,12 @@ class Scan:
         before = self._pods.count + len(self._pods.gitlab.runners)
         matches = self._add_item(item)
         is_evaluated = self._pods.count + len(self._pods.gitlab.runners) > before
-        for workload in self._finder.account_for(document, matches, is_evaluated=is_evaluated):
+        for workload in self._finder.account_for(document, source, matches, is_evaluated=is_evaluated):
             if not _is_written(workload):
                 continue
             for error in find_field_errors(workload.spec):
                 line = item.line((*workload.path, *error.path))
-                self._finder.recorder.add_field(item, line, error.text)
+                self._finder.add_field(item, line, error.text)
 
     def _add_item(self, item: Item, context: tuple[ContextObject, ...] = (), **options: Any) -> list[Workload]:
         """Diagnose an object's pod specs and embedded strings. Return the former."""

@@ -10,7 +10,7 @@ only the ``kustomization.yaml``.
 
 import os
 import re
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from itertools import chain
@@ -19,7 +19,7 @@ from pathlib import Path
 from lab.core.signals import scratch_directory
 from lab.core.texts import format_file_name
 from lab.manifest.podspecs import list_workloads
-from lab.manifest.read import format_path, identify_file, read
+from lab.manifest.read import format_path, read
 from lab.manifest.workloads import get_mapping, get_namespace
 from labtools.kustomize import mirror
 from labtools.kustomize.program import Kustomize, KustomizeBuild
@@ -41,38 +41,43 @@ _Identity = tuple[str | None, str | None, str | None, str]
 
 
 def locate_in_builds(
-    diagnoses: Sequence[ScanDiagnosis], written: Sequence[ScanDiagnosis], rendering: RenderedInput
+    diagnoses: Sequence[ScanDiagnosis],
+    written: Sequence[ScanDiagnosis],
+    rendering: RenderedInput,
+    selection: InputSelection,
 ) -> list[ScanDiagnosis]:
     """Add the kustomization and the lines to each diagnosis of a build. ``written`` are those without rendering."""
-    units = [rendering.find_origin(diagnosis.file) for diagnosis in diagnoses]
-    roots = list(dict.fromkeys(unit.root for unit in units if unit and not unit.is_chart))
-    blocks = _build_marked(roots, written, rendering.selection) if roots else {}
+    builds = {source.file: source.build for source in rendering.builds}
+    references = {build.folder: build.references for entry in diagnoses if (build := builds.get(entry.file))}
+    blocks = _build_marked(references, written, selection) if references else {}
     located = list(diagnoses)
-    for index, (finding, unit) in enumerate(zip(diagnoses, units, strict=True)):
-        if unit is None or unit.is_chart:
+    for index, finding in enumerate(diagnoses):
+        build = builds.get(finding.file)
+        if build is None:
             continue
         if finding.inside or finding.reason == RUNNER_CONFIG:
-            lines = [entry.location for entry in written if _is_embedded(entry, finding, unit.sources)]
+            lines = [entry.location for entry in written if _is_embedded(entry, finding, build.references.files)]
         else:
-            lines = blocks[unit.root].get((finding.kind, finding.name, finding.namespace, finding.path), [])
-        located[index] = replace(finding, sources=tuple(dict.fromkeys(lines)), overlay=unit.root)
+            lines = blocks[build.folder].get((finding.kind, finding.name, finding.namespace, finding.path), [])
+        located[index] = replace(finding, sources=tuple(dict.fromkeys(lines)), overlay=build.folder)
     return located
 
 
-def _is_embedded(written: ScanDiagnosis, finding: ScanDiagnosis, sources: set[object]) -> bool:
+def _is_embedded(written: ScanDiagnosis, finding: ScanDiagnosis, files: set[str]) -> bool:
     """Return whether a finding of a build is one in a string of its sources, where Kustomize renames nothing."""
     is_same = (written.kind, written.name, written.reason) == (finding.kind, finding.name, finding.reason)
-    return is_same and identify_file(written.file) in sources
+    return is_same and os.path.realpath(written.file) in files
 
 
 def _build_marked(
-    roots: Sequence[str], written: Iterable[ScanDiagnosis], selection: InputSelection
+    references: Mapping[str, References], written: Iterable[ScanDiagnosis], selection: InputSelection
 ) -> dict[str, dict[_Identity, list[SourceLine]]]:
     """Return the lines of each block in each build. A copy that cannot be built has none."""
     names = {os.path.realpath(entry.file): entry.file for entry in written}
     markers: dict[str, SourceLine] = {}
+    roots = list(references)
     with scratch_directory("lab-render-") as folder:
-        for file in _list_files(roots):
+        for file in _list_files(references.values()):
             name = names.get(file) or format_file_name(file if os.path.isabs(roots[0]) else os.path.relpath(file))
             copy = mirror.locate(file, Path(folder))
             with suppress(OSError):
@@ -83,9 +88,8 @@ def _build_marked(
     return {root: dict(_read_markers(build, markers)) for root, build in zip(roots, builds, strict=True)}
 
 
-def _list_files(roots: Iterable[str]) -> list[str]:
+def _list_files(references: Collection[References]) -> list[str]:
     """Return the files that some builds read, with the resources before the patches."""
-    references = [References(root) for root in roots]
     resources = sorted(file for entry in references for file in entry.resources)
     files = sorted(file for entry in references for file in entry.files)
     return list(dict.fromkeys(resources + files))

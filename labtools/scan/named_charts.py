@@ -23,8 +23,8 @@ from labtools.helm.values_files import ValuesFile
 from labtools.reader.charts import download_dependencies
 from labtools.reader.walk import InputSelection
 from labtools.scan.other_values import OtherValues
-from labtools.unjudged.gaps import CHART, Unjudged
-from labtools.unjudged.unevaluated import INSTALLATIONS
+from labtools.unjudged.gaps import Unjudged
+from labtools.unjudged.wording import INSTALL_HELM
 
 
 class NamedChart:
@@ -33,9 +33,9 @@ class NamedChart:
     def __init__(self, name: str, values: Sequence[ValuesFile], minors: helm.Minors, selection: InputSelection) -> None:
         self.has_values = bool(values)
         self.name = name
-        if os.path.isdir(name) and (link := find_link(name)):
+        local = Chart.open(name, selection.listing.link_rule) if os.path.exists(name) else None
+        if local and not local.is_packed and (link := find_link(local)):
             raise UsageError(f"--helm {name}: {links.describe(link)}; if you trust its target, name that too")
-        local = Chart.open(name) if os.path.exists(name) else None
         if local and (failure := download_dependencies(local, selection.downloader)):
             raise UsageError(f"helm cannot render {name}: {failure.error}")
         paths = tuple(file.path for file in values)
@@ -64,7 +64,7 @@ class NamedChart:
             return
         message = f"helm cannot render {self.name}: {self.refusal}"
         if all(result.fault is Fault.MISSING for result in results):
-            message += f"; render it elsewhere (helm template CHART | lab scan -), or {INSTALLATIONS[CHART]}"
+            message += f"; render it elsewhere (helm template CHART | lab scan -), or {INSTALL_HELM}"
         elif len(minors) > 1 and (is_partial or "kubeVersion" in message):
             message += "; name your version with --cluster-version"
         raise UsageError(message)

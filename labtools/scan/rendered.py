@@ -7,11 +7,10 @@ from functools import partial
 from pathlib import Path
 
 from lab.manifest.read import format_argument
-from labtools.helm.chart import Chart
 from labtools.helm.charts import name_in_chart
 from labtools.pods.finder import PodFinder
 from labtools.reader.chart_files import list_unpacked_charts
-from labtools.reader.values import list_values_files
+from labtools.reader.values import ValuesFinder
 from labtools.scan import carryover, markers
 from labtools.scan.answer import Report
 from labtools.scan.diagnosis import TEMPLATE, ScanDiagnosis, adjust_to_cluster
@@ -20,7 +19,7 @@ from labtools.scan.other_values import OtherValues, try_all
 from labtools.scan.templates import diagnose_chart, locate_in_chart
 from labtools.scan.unapplied import is_finding
 from labtools.scan.values_files import ValuesScan
-from labtools.unjudged.gaps import Gap, Unjudged
+from labtools.unjudged.gaps import VALUES_FILE, Gap, Unjudged
 
 
 class RenderedFindings:
@@ -35,18 +34,16 @@ class RenderedFindings:
         """Locate the findings, and add the possible ones. ``plain`` is what a scan without rendering finds."""
         self._locate_named_findings()
         self._keep_plain_findings(plain)
-        charts = dict(self._finder.rendering.charts) if self._finder.rendering else {}
-        charts |= {named.name: named.output for named in self._named.values() if not named.has_values}
-        self._report.default_charts = len(charts.keys() - {scan.folder for scan in scans})
+        rendered = self._finder.rendering.charts if self._finder.rendering else {}
+        charts = rendered | {named.name: named.output for named in self._named.values() if not named.has_values}
+        with_defaults = {folder for folder, output in charts.items() if not output.call.values}
+        self._report.default_charts = len(with_defaults - {scan.folder for scan in scans})
         reached = self._try_other_values()
         self._add_findings([finding for scan in scans for finding in scan.findings])
-        used = {scan.file for scan in scans}
-        for name, output in charts.items():
-            for folder, chart in list_unpacked_charts(name, output.chart).items():
-                self._add_unused_values(folder, chart)
-        self._report.account.discard(
-            lambda entry: entry.gap in (Gap.VALUES_UNUSED, Gap.TEMPLATE) and entry.file in used
-        )
+        # Only a values file shows the pods of a chart whose defaults are incomplete.
+        completed = {scan.folder: scan for scan in scans if scan.folder not in rendered}
+        self._report.specs += sum(scan.specs - len(scan.findings) for scan in completed.values())
+        self._add_unused_values({scan.file for scan in scans})
         self._report.account.discard(lambda entry: entry.gap is Gap.DISABLED and (entry.file, entry.title) in reached)
 
     def _add_findings(self, findings: Sequence[ScanDiagnosis]) -> None:
@@ -59,17 +56,23 @@ class RenderedFindings:
                 report.diagnoses = [*(entry for entry in report.diagnoses if entry not in same), finding]
                 report.specs += not any(entry.template and not entry.note for entry in same)
 
-    def _add_unused_values(self, name: str, chart: Chart) -> None:
-        """Record the values files of a chart that are in it or in the input, unless they have an entry."""
+    def _add_unused_values(self, used: Collection[str]) -> None:
+        """Record the unused values files in each chart or in the input, unless they have an entry."""
         report = self._report
-        listed = {entry.file for entry in report.account.unevaluated}
+        values_finder = ValuesFinder(self._finder.charts)
+        by_chart = dict(self._finder.reader.charts.other_values)
+        for named in self._named.values():
+            unpacked = {} if named.has_values else list_unpacked_charts(named.name, named.output.chart)
+            by_chart |= {folder: values_finder.list_files(folder, chart) for folder, chart in unpacked.items()}
+        listed = {*used, *(entry.file for entry in report.account.unevaluated)}
         flags = [f"--namespace={report.namespace}"] if report.namespace else []
         flags += [f"--cluster-version=1.{minor}" for minor in report.minors]
-        for file in sorted(list_values_files(name, chart), key=Path):
-            is_outside = name_in_chart(file, name).startswith("../") and not self._finder.listing.has(file)
-            if not (is_outside or file in listed or self._finder.exclusions.exclude(file)):
-                command = shlex.join(["lab", "scan", *flags, f"--helm={format_argument(name)}", f"--values={file}"])
-                report.account.add(Unjudged(Gap.VALUES_UNUSED, file, "values file", command=command))
+        for name, files in by_chart.items():
+            for file in sorted(files, key=Path):
+                is_outside = name_in_chart(file, name).startswith("../") and not self._finder.listing.has(file)
+                if not (is_outside or file in listed or self._finder.exclusions.exclude(file)):
+                    command = shlex.join(["lab", "scan", *flags, f"--helm={format_argument(name)}", f"--values={file}"])
+                    report.account.add(Unjudged(Gap.VALUES_UNUSED, file, VALUES_FILE, command=command))
 
     def _locate_named_findings(self) -> None:
         if not self._named:
@@ -84,16 +87,16 @@ class RenderedFindings:
 
     def _keep_plain_findings(self, plain: Sequence[ScanDiagnosis]) -> None:
         """Rendering only adds knowledge, so what it cannot refute remains a possible finding."""
-        rendering = self._finder.rendering
+        rendering, reader = self._finder.rendering, self._finder.reader
         if rendering is None:
             return
         diagnoses = []
-        for diagnosis in markers.locate_in_builds(self._report.diagnoses, plain, rendering):
+        for diagnosis in markers.locate_in_builds(self._report.diagnoses, plain, rendering, reader.selection):
             unit = rendering.find_origin(diagnosis.file)
             if unit and unit.chart:
                 diagnosis = locate_in_chart(diagnosis, unit.chart)
             diagnoses.append(carryover.mark_possible_by_defaults(diagnosis, rendering, self._report.minor))
-        self._report.diagnoses = [*diagnoses, *carryover.carry_over(plain, diagnoses, rendering)]
+        self._report.diagnoses = [*diagnoses, *carryover.carry_over(plain, diagnoses, rendering, reader)]
 
     def _try_other_values(self) -> set[tuple[str, str]]:
         """Add what helm renders with other values than the defaults. That replaces the check of a chart's lines.

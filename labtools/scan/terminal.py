@@ -4,15 +4,12 @@ from collections.abc import Iterator, Sequence
 
 from rich.cells import cell_len
 
-from lab.core.formatting import align, count, group_pairs, wrap
-from lab.core.texts import printable
+from lab.core.formatting import align, group_pairs, wrap
 from lab.rules.cgroups import BEST_EFFORT
 from labtools.scan.advice import RUNNER_CHECK, RUNNER_PATCH, RUNNER_UPGRADE, needs_runner_upgrade, select_primary
 from labtools.scan.answer import Culprit, Line, Report, format_subject
 from labtools.scan.diagnosis import RUNNER_CONFIG
 from labtools.scan.messages import format_overlays
-from labtools.unjudged.gaps import Gap
-from labtools.unjudged.unevaluated import SHOWN
 
 MAX_ROWS = 20
 """The most causes per fix (without --details), and the most entries per heading."""
@@ -35,8 +32,6 @@ def render_lines(report: Report, width: int, *, details: bool) -> Iterator[Line]
     if report.account.has_errors and not (report.objects or report.account.unevaluated):
         # Only the errors are printed.
         return
-    for line in report.format_missing_programs():
-        yield from _wrap(line, width, style="possible")
     headline, style = report.summarize()
     yield from _wrap(headline, width, style=style)
     for diagnosis in report.warnings:
@@ -57,25 +52,6 @@ def render_lines(report: Report, width: int, *, details: bool) -> Iterator[Line]
         yield "", "plain"
         yield from _wrap(description, width)
         yield f"  {command}", "fix"
-
-
-def render_unused_values(report: Report, width: int, *, details: bool, has_lists: bool) -> Iterator[Line]:
-    """Yield the values files that no chart was rendered with, or only their number."""
-    unused = report.account.select(Gap.VALUES_UNUSED)
-    if not unused:
-        return
-    if not has_lists:
-        text = f"Not used: {count(len(unused), 'values file')}; scan each with --helm CHART -f FILE."
-        yield from _wrap(text, width, style="possible")
-        return
-    yield "", "plain"
-    yield from _wrap(f"These values files were not used ({len(unused)}):", width, style="possible")
-    shown = unused if details else unused[:SHOWN]
-    for entry in shown:
-        yield f"  {printable(entry.file)}", "plain"
-    if len(shown) < len(unused):
-        yield f"  and {len(unused) - len(shown)} more (--details)", "plain"
-    yield f"  {'Use' if len(unused) == 1 else 'For the first'}: {printable(unused[0].command)}", "plain"
 
 
 def _render_causes(report: Report, listed: Sequence[Culprit], width: int, *, details: bool) -> Iterator[Line]:

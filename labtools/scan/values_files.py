@@ -1,6 +1,6 @@
 """Scan charts with each of the values files that `lab check` finds for them."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 
 from lab.core.texts import printable
@@ -12,9 +12,9 @@ from labtools.helm.chart_output import ChartOutput
 from labtools.reader.chart_parts import make_source
 from labtools.reader.charts import Variant
 from labtools.reader.parts import Fit, ObjectPart, Role
-from labtools.reader.rendering import ChartRendering, RenderingJob, render_all
+from labtools.reader.rendering import ChartRendering
 from labtools.reader.sources import Source
-from labtools.reader.walk import InputReader
+from labtools.reader.walk import InputSelection
 from labtools.scan.diagnosis import ScanDiagnosis
 from labtools.scan.other_values import diagnose_if_suspect, place_finding
 from labtools.scan.unapplied import mark_possible
@@ -27,37 +27,31 @@ class ValuesScan:
 
     folder: str
     file: str
+    specs: int
     findings: Sequence[ScanDiagnosis]
 
 
-def scan_values_files(reader: InputReader, minors: helm.Minors) -> list[ValuesScan]:
-    """Return a result for each rendering that helm accepts."""
-    selection = reader.selection
-    jobs = []
-    for chart in reader.charts.inputs:
-        for variant in chart.variants[1:]:
-            groups = helm.group_minors(chart.chart, minors, [file.path for file in variant.files])
-            jobs += [RenderingJob(chart, variant, f"1.{group[-1]}.0") for group in groups]
-    scans = []
-    for rendering in render_all(jobs, selection):
-        chart, variant, *_ = rendering.job
-        if not rendering.error:
-            findings = list(_list_findings(rendering, reader))
-            scans.append(ValuesScan(folder=chart.folder, file=variant.name, findings=findings))
-    return scans
+def scan_values_files(renderings: Iterable[ChartRendering], selection: InputSelection) -> list[ValuesScan]:
+    """Return a result for each rendering that helm has accepted."""
+    return [_scan(rendering, selection) for rendering in renderings if not rendering.error]
 
 
-def _list_findings(rendering: ChartRendering, reader: InputReader) -> Iterator[ScanDiagnosis]:
+def _scan(rendering: ChartRendering, selection: InputSelection) -> ValuesScan:
     chart, variant, *_ = rendering.job
     texts = list(helm.merge_versions({(): rendering.output}))
-    output = ChartOutput(chart.chart, rendering.call, texts, reader.listing.exclusions)
+    output = ChartOutput(chart.chart, rendering.call, texts, selection.listing.exclusions)
+    findings = []
+    specs = 0
     for name, text in texts:
         template = output.templates.get(name)
         if template is None:
             continue
-        for workload in _list_workloads(make_source(rendering.job, name, [text], reader.selection)):
+        for workload in _list_workloads(make_source(rendering.job, name, [text], selection)):
+            specs += 1
             if finding := diagnose_if_suspect(workload):
-                yield _qualify(place_finding(finding, template, output), variant, chart.folder, chart.is_subchart)
+                placed = place_finding(finding, template, output)
+                findings.append(_qualify(placed, variant, chart.folder, chart.is_subchart))
+    return ValuesScan(folder=chart.folder, file=variant.name, specs=specs, findings=findings)
 
 
 def _list_workloads(source: Source) -> Iterator[Workload]:

@@ -6,18 +6,18 @@ from dataclasses import dataclass, replace
 from lab.core.model import EXIT_USAGE, Cell, UsageError
 from lab.core.version import Version
 from lab.manifest.workloads import Workload
-from labtools.check.gap_list import describe_unjudged
 from labtools.check.results import Exchange
-from labtools.check.wording import WORDS
 from labtools.pods.finder import PodFinder
 from labtools.pods.load import place_workloads, require_workloads
-from labtools.reader.file_parts import InputParts
+from labtools.reader.kept import InputParts, keep_parts
 from labtools.reader.rendering import ChartRendering
+from labtools.reader.stream import InputPart, read_parts
 from labtools.reader.walk import InputReader, require_namespace, require_paths
 from labtools.tryout.trial import Trial
 from labtools.tryout.unmeasured import Unmeasured
 from labtools.unjudged.gaps import Unjudged
-from labtools.unjudged.printing import show_problems, warn_about_unused_patterns
+from labtools.unjudged.printing import note_reserved_values, show_problems, warn_about_unused_patterns
+from labtools.unjudged.wording import WORDS, describe_unjudged
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -29,23 +29,37 @@ class TryInput:
     finder: PodFinder
 
 
-def read(trial: Trial) -> InputReader:
-    """Return the reader of the input, or raise UsageError for its arguments."""
+@dataclass(frozen=True, slots=True, kw_only=True)
+class KeptInput:
+    """All ``parts`` of the input, and the ``objects`` among them for the API servers."""
+
+    reader: InputReader
+    parts: Sequence[InputPart]
+    objects: InputParts
+
+
+def read(trial: Trial) -> KeptInput:
+    """Read the input, or raise UsageError for its arguments."""
     flags = trial.flags
     require_paths(flags.paths)
     require_namespace(flags.namespace or None)
-    return InputReader(replace(flags.select_input(), namespace=flags.namespace, is_exhaustive=True))
+    reader = InputReader(replace(flags.select_input(), namespace=flags.namespace))
+    parts = list(read_parts(reader, builds_bases=True))
+    note_reserved_values(reader.charts.reserved_values)
+    return KeptInput(reader=reader, parts=parts, objects=keep_parts(reader, parts))
 
 
-def find_pods(trial: Trial, reader: InputReader, objects: InputParts, exchanges: Mapping[Cell, Exchange]) -> TryInput:
+def find_pods(trial: Trial, kept: KeptInput, exchanges: Mapping[Cell, Exchange]) -> TryInput:
     """Return the input with its workloads. Raise UsageError if it has nothing that the mode can answer for."""
+    objects = kept.objects
     served: dict[tuple[str, int], ChartRendering] = {}
     for cell, exchange in exchanges.items():
-        defaults = [rendering for rendering in exchange.questions.renderings if not rendering.job.variant.files]
-        served |= {(rendering.job.chart.folder, cell.minor): rendering for rendering in defaults}
+        for rendering in exchange.questions.renderings:
+            # The first has the defaults, or the values of -f.
+            served.setdefault((rendering.job.chart.folder, cell.minor), rendering)
     cells = sorted(trial.cells, key=lambda cell: cell.minor)
     versions = [Version.parse(cell.version).upstream.removeprefix("v") for cell in cells]
-    finder = PodFinder(reader, "try", trial.mode.context_kinds, versions=versions, served=served)
+    finder = PodFinder(kept.reader, "try", trial.mode.context_kinds, versions=versions, served=served, parts=kept.parts)
     found = list(finder.stream())
     placed = place_workloads(finder, found)
     if not objects.has_objects:

@@ -17,7 +17,7 @@ from labtools.check.rendering import render_charts
 from labtools.check.results import Exchange
 from labtools.check.server_answers import format_answers, parse_answers
 from labtools.check.submitting import submit
-from labtools.reader.file_parts import InputParts
+from labtools.reader.kept import InputParts
 from labtools.tryout.judged import VersionAnswers
 from labtools.tryout.planning import VersionGroup
 from labtools.tryout.run import Ran

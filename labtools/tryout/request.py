@@ -5,6 +5,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Protocol
 
+from labtools.helm.values_files import ValuesFile
 from labtools.reader.listing import Listing
 from labtools.reader.walk import InputSelection
 from labtools.unjudged.exclusions import Exclusions
@@ -25,6 +26,7 @@ class TryFlags:
     namespace: str | None = None
     render: bool = False
     downloader: ChartDownloader | None = None
+    values: Sequence[ValuesFile] = ()
     exclude: Sequence[str] = ()
     gates: Sequence[str] = ()
     results: Path | None = None
@@ -51,8 +53,8 @@ class TryFlags:
 
     def select_input(self) -> InputSelection:
         """Return the files to read, in all namespaces."""
-        listing = Listing(self.paths, Exclusions(self.exclude, self.paths))
-        return InputSelection(listing=listing, renders=self.render, downloader=self.downloader)
+        listing = Listing(self.paths, Exclusions(self.exclude, self.paths), [file.path for file in self.values])
+        return InputSelection(listing=listing, values=self.values, renders=self.render, downloader=self.downloader)
 
 
 class Nodes(Protocol):

@@ -1,13 +1,16 @@
 """All that the search for pods has not judged. `lab scan`, `lab why` and `lab try` derive their lists from it."""
 
 from collections.abc import Callable, Collection
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from lab.core.model import JSON
 from lab.core.texts import format_file_name
+from lab.manifest.read import quote_argument
 from labtools.unjudged.gaps import Gap, Unjudged
+from labtools.unjudged.wording import WORDS
 
 _ERRORS = (Gap.UNREADABLE, Gap.NO_OBJECT, Gap.PARTLY_READ)
+_UNLISTED = (*_ERRORS, Gap.TEST, Gap.VALUES_UNUSED)
 
 
 @dataclass
@@ -15,13 +18,23 @@ class InputAccount:
     """The ``entries`` in the order of the input, and the paths that are ``excluded``."""
 
     excluded: Collection[str] = ()
+    program: str = "lab scan"
     entries: dict[Unjudged, None] = field(default_factory=dict)
-    other_values: Collection[str] = ()
-    """The values files of the charts that were rendered with their defaults."""
 
     def add(self, entry: Unjudged) -> None:
-        """Record an entry, once."""
+        """Record an entry once, with a command that answers for it."""
+        if not entry.command and entry.gap not in _UNLISTED:
+            entry = replace(entry, command=self._suggest_command(entry))
         self.entries[entry] = None
+
+    def _suggest_command(self, entry: Unjudged) -> str:
+        """Without a remedy, only the cluster has the answer."""
+        words = WORDS[entry.gap]
+        if words.flags is not None:
+            return f"{self.program} {quote_argument(entry.file)} {words.flags}".rstrip()
+        if words.remedy:
+            return words.command.format(program=self.program, flags="").rstrip()
+        return "lab scan --live" if self.program == "lab scan" else "lab why --live"
 
     def add_error(self, file: str, line: int | None, error: str) -> None:
         """Record an error that may hide a pod."""
@@ -47,7 +60,7 @@ class InputAccount:
     @property
     def unevaluated(self) -> list[Unjudged]:
         """What may create or change a pod, but is no finished manifest. It fails `lab scan --strict`."""
-        return [entry for entry in self.entries if entry.gap not in (*_ERRORS, Gap.TEST, Gap.VALUES_UNUSED)]
+        return [entry for entry in self.entries if entry.gap not in _UNLISTED]
 
     @property
     def has_errors(self) -> bool:

@@ -10,6 +10,8 @@ lazy from pathspec import GitIgnoreSpec
 
 from lab.core.model import UsageError
 
+_WILDCARD = re.compile(r"[*?\[\\]")
+
 
 class Exclusions:
     """Patterns with the syntax of gitignore. They apply from the working directory, and from each of some ``roots``."""
@@ -26,32 +28,38 @@ class Exclusions:
 
     def exclude(self, path: str, *, is_directory: bool = False) -> bool:
         """Return whether a path is excluded, and if so record it."""
+        is_excluded = self.matches(path, is_directory=is_directory)
+        if is_excluded:
+            self.paths[os.path.normpath(path)] = None
+        return is_excluded
+
+    def matches(self, path: str, *, is_directory: bool = False) -> bool:
+        """Return whether a path is excluded."""
         if self._spec is None or path == "-":
             return False
-        absolute = Path(os.path.abspath(path))
-        names = [absolute.relative_to(base).as_posix() for base in self._bases if base in absolute.parents]
         results = []
-        for name in names or [absolute.name]:
+        for name in self._list_names(path) or [os.path.basename(os.path.abspath(path))]:
             result = self._spec.check_file(f"{name}/" if is_directory else name)
             if result.index is not None:
                 self._used.add(result.index)
                 results.append((result.index, bool(result.include)))
         # As in gitignore, the last pattern that matches decides.
         _, is_excluded = max(results, default=(0, False))
-        if is_excluded:
-            self.paths[os.path.normpath(path)] = None
         return is_excluded
 
     def list_unused(self) -> list[str]:
         """Return the patterns that have decided nothing."""
         return [pattern for index, pattern in enumerate(self.patterns) if index not in self._used]
 
+    def format_flag(self, path: str) -> str:
+        """Return the flag that leaves out a file or a directory. Outside of all roots, only its name can match."""
+        names = self._list_names(path)
+        pattern = f"/{names[0]}" if names else os.path.basename(path)
+        return f"--exclude {shlex.quote(_WILDCARD.sub(r'\\\g<0>', pattern))}"
 
-def format_exclusion(file: str) -> str:
-    """Return the flag that leaves out a file. Outside of the working directory, a pattern can match only its name."""
-    path = Path(os.path.abspath(file))
-    pattern = f"/{path.relative_to(Path.cwd()).as_posix()}" if Path.cwd() in path.parents else path.name
-    return f"--exclude {shlex.quote(pattern)}"
+    def _list_names(self, path: str) -> list[str]:
+        absolute = Path(os.path.abspath(path))
+        return [absolute.relative_to(base).as_posix() for base in self._bases if base in absolute.parents]
 
 
 def _compile(patterns: Sequence[str]) -> GitIgnoreSpec:

@@ -53,11 +53,12 @@ class Gap(enum.Enum):
     TOOL_SETTINGS = enum.auto()
     NO_OBJECT = enum.auto()
 
-    # These leave only pods open. :mod:`labtools.unjudged.unevaluated` explains them.
+    # These leave only pods open.
+    OTHER_VALUES = enum.auto()
+    FRAGMENT = enum.auto()
     DISABLED = enum.auto()
     BLOCK = enum.auto()
     CUSTOM = enum.auto()
-    OVERRIDES = enum.auto()
     CODE = enum.auto()
     FIELD = enum.auto()
     SCOPE = enum.auto()
@@ -106,8 +107,9 @@ class Unjudged:
     overlay: str | None = None
     """The values file or the kustomization that has rendered the object."""
     command: str = ""
-    """One that gives the answer for it. ``for_all`` does so for all parts with this gap."""
-    for_all: str = ""
+    """One that gives the answer for it."""
+    chart: str = ""
+    """The chart that a values file breaks, unless nobody may deploy the two together."""
 
 
 def list_distinct(parts: Iterable[Unjudged]) -> list[Unjudged]:

@@ -16,7 +16,7 @@ from labtools.unjudged.unevaluated import (
     format_omissions,
     format_problems,
     format_remedies,
-    suggest_rendering,
+    name_files,
 )
 
 
@@ -41,14 +41,14 @@ def show_problems(problems: Iterable[Unjudged], *, details: bool = False) -> Non
             console.print_error(text)
 
 
-def show_summary(account: InputAccount, *, follows_list: bool = True) -> None:
-    """Print the errors, and a line for each kind of input that was not evaluated. Skipped files are only counted."""
+def show_summary(account: InputAccount, entries: Collection[Unjudged], *, follows_list: bool = True) -> None:
+    """Print the errors, and a line for each kind of some entries of an account. Skipped files are only counted."""
     if follows_list and format_last_line(account.unevaluated, account):
         console.show("")
     show_problems(problem for problem in account.problems if problem.gap is not Gap.NO_OBJECT)
-    if account.unevaluated:
+    if entries:
         console.show("Not evaluated (--details lists them):", "yellow")
-    for remedy in format_remedies(account.unevaluated):
+    for remedy in format_remedies(entries):
         _show_wrapped(remedy, "  ")
     _show_wrapped(format_omissions(account))
 
@@ -85,8 +85,13 @@ def _show_wrapped(text: str, indent: str = "") -> None:
 
 def format_last_line(entries: Collection[Unjudged], account: InputAccount, unreadable: Collection[str] = ()) -> str:
     """Return a line that counts some entries, the ``unreadable`` files, and what an account leaves out on purpose."""
-    unevaluated = format_count(entries, unreadable) + suggest_rendering(entries)
-    return f"{unevaluated} {format_omissions(account)}".strip()
+    return f"{format_count(entries, unreadable)} {format_omissions(account)}".strip()
+
+
+def note_reserved_values(files: Collection[str]) -> None:
+    """Say that some values files were not tried on all the charts beside them."""
+    if files:
+        console.note(f"a values file with the name of a chart is used only for that chart: {name_files(files)}")
 
 
 def warn_about_unused_patterns(exclusions: Exclusions) -> None:

@@ -1,14 +1,13 @@
 """Select the pods to explain from files or from a cluster."""
 
 import re
-import shlex
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 
 from lab.core.version import parse_minor
-from lab.manifest.read import Item, format_argument
+from lab.manifest.read import Item
 from lab.manifest.workloads import Object, Title, Workload, get_mapping
 from labtools.cluster.client import ClusterReader, KubectlError
 from labtools.pods.finder import PodFinder
@@ -56,10 +55,7 @@ def select_from_files(selection: InputSelection, name: str | None, minors: Seque
     if name:
         records = [record for record in records if record.has_name(name)]
     records = _place(finder, records)
-    args = ["lab", "try", *map(format_argument, selection.listing.paths)]
-    if selection.namespace:
-        args += ["-n", selection.namespace]
-    finder.skip_context(("ResourceQuota", "Namespace"), shlex.join(args))
+    finder.skip_context(("ResourceQuota", "Namespace"))
     return PodSelection(finder, records, workloads_per_file=workloads_per_file)
 
 

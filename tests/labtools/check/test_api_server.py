@@ -21,11 +21,10 @@ from labtools.check.discovery import Discovery
 from labtools.check.planning import plan_questions
 from labtools.check.server_answers import RequestOutcome
 from labtools.check.submitting import submit
-from labtools.reader.file_parts import read_parts
 from tests.conftest import NEWEST, ROOT, require_version
 from tests.helpers.servers import serve
 from tests.labtools.check.samples import DEFINITION, GAUGES, write_object
-from tests.labtools.manifests import open_input
+from tests.labtools.manifests import keep_input
 
 POD = {"containers": [{"name": "app", "image": "app"}]}
 TEMPLATE = {"metadata": {"labels": {"app": "web"}}, "spec": POD}
@@ -71,7 +70,7 @@ def judge(kubectl, tmp_path):
 
     def run(*objects, client=kubectl):
         (tmp_path / "objects.json").write_text("\n".join(map(json.dumps, objects)))
-        source = read_parts(open_input(tmp_path, is_exhaustive=True))
+        source = keep_input(tmp_path)
         answers = submit(client, Discovery.read(kubectl), plan_questions(source).submissions)
         return [answers[part.key] for part in source.parts]
 

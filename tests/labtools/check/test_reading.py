@@ -14,13 +14,12 @@ from labtools.check import gitops
 from labtools.check.server_answers import ServerAnswer
 from labtools.check.subjects import build_subject
 from labtools.helm.values_files import ValuesFile
-from labtools.reader.file_parts import read_parts
 from labtools.reader.parts import Role
 from labtools.reader.sources import Source
 from labtools.unjudged.gaps import Gap, Unjudged
 from tests.labtools.check.fakes import build_exchange
 from tests.labtools.check.samples import DEFINITION, SETTINGS, join, write_chart, write_files, write_object
-from tests.labtools.manifests import open_input
+from tests.labtools.manifests import keep_input
 
 SERVICE = write_object("Service", "web")
 needs_helm = pytest.mark.skipif(not shutil.which("helm"), reason="helm is not installed")
@@ -34,7 +33,7 @@ def read(tmp_path, monkeypatch):
 
     def write_and_read(files, exclude=(), **options):
         write_files(files)
-        return read_parts(open_input(".", exclude=exclude, is_exhaustive=True, **{"renders": True, **options}))
+        return keep_input(".", exclude=exclude, **{"renders": True, **options})
 
     return write_and_read
 
@@ -79,7 +78,7 @@ def test_objects_of_any_kind_have_their_lines_and_keys(read):
         ({"ci.yaml": "steps: ["}, "ci.yaml", Gap.NO_OBJECT),
         ({"prod.yaml": "extraObjects:\n- apiVersion: v1\n  kind: ConfigMap\n{{ end }}"}, "prod.yaml", Gap.NO_OBJECT),
         ({"main.jsonnet": "{}"}, "main.jsonnet", Gap.OTHER_FORMAT),
-        ({".k8s/service.yaml": SERVICE}, ".k8s", Gap.NOT_ENTERED),
+        ({".terraform/service.yaml": SERVICE}, ".terraform", Gap.NOT_ENTERED),
         ({"a.yaml": f"{SERVICE}sops: {{mac: 'ENC[AES256_GCM]'}}\n"}, "Service web (a.yaml:1)", Gap.ENCRYPTED),
         ({"vault.yaml": "$ANSIBLE_VAULT;1.1;AES256\n6162"}, "vault.yaml", Gap.ENCRYPTED),
         (

@@ -152,32 +152,24 @@ def test_every_answer_names_the_limit_range_that_changed_it():
 
 RELEASE = "apiVersion: helm.toolkit.fluxcd.io/v2\nkind: HelmRelease\nmetadata: {name: db, namespace: x}\n"
 APPLICATION = "apiVersion: argoproj.io/v1alpha1\nkind: Application\nspec: {source: {repoURL: a, path: %s}}\n"
+PIPE = "COMMAND | LAB -"
 UNEVALUATED = {
-    "c": (
-        {"c/Chart.yaml": "dependencies: [{name: a}]", "c/charts/a/Chart.yaml": ""},
-        "helm template --dependency-update c | LAB -",
-    ),
-    "k": ({f"k/{K}": "helmCharts: [{name: a}]"}, "kubectl kustomize --enable-helm k | LAB -"),
-    "outer": (
-        {f"k/{K}": "helmCharts: [{name: a}]", f"outer/{K}": "resources: [../k]"},
-        "kubectl kustomize --enable-helm outer | LAB -",
-    ),
-    "remote": ({f"remote/{K}": "resources: ['https://example.test/a']"}, "kubectl kustomize remote | LAB -"),
-    "release.yaml": ({"release.yaml": RELEASE}, "(helm get manifest db -n x && helm get hooks db -n x) | LAB -"),
+    "c": ({"c/Chart.yaml": "dependencies: [{name: a}]", "c/charts/a/Chart.yaml": ""}, "LAB c --render"),
+    "k": ({f"k/{K}": "helmCharts: [{name: a}]"}, "LAB k --render"),
+    "outer": ({f"k/{K}": "helmCharts: [{name: a}]", f"outer/{K}": "resources: [../k]"}, "LAB outer --render"),
+    "remote": ({f"remote/{K}": "resources: ['https://example.test/a']"}, "LAB remote --render"),
+    "release.yaml": ({"release.yaml": RELEASE}, "LAB --live"),
     "argo.yaml": ({"argo.yaml": APPLICATION % "elsewhere"}, "LAB --live"),
     "db.yaml": ({"db.yaml": "apiVersion: a.io/v1\nkind: Cluster\nspec: {instances: 3}"}, "LAB --live"),
-    "main.tf": ({"main.tf": 'resource "a" "b" {\n  containers = []\n}'}, "LAB --live"),
-    "a b.jsonnet": ({"a b.jsonnet": "{containers: []}"}, "jsonnet 'a b.jsonnet' | LAB -"),
+    "main.tf": ({"main.tf": 'resource "a" "b" {\n  containers = []\n}'}, PIPE),
+    "a b.jsonnet": ({"a b.jsonnet": "{containers: []}"}, PIPE),
     "web.yaml.j2": ({"web.yaml.j2": pod()}, "LAB web.yaml.j2"),
-    "deploy": ({"deploy": f"kubectl apply -f - <<END\n{pod()}END"}, "LAB --live"),
-    ".k8s": ({".k8s/web.yaml": pod()}, "LAB .k8s"),
-    "scalar.yaml": ({"scalar.yaml": "containers = [app]"}, "LAB --live"),
-    "lib/main.tf": ({"lib/Chart.yaml": "type: library", "lib/main.tf": "containers = []"}, "LAB --live"),
-    "chart.tgz": ({"chart.tgz": ""}, "LAB --live"),
-    "typo.yaml": (
-        {"typo.yaml": pod().replace("containers", "containres")},
-        "kubectl apply --dry-run=server -f typo.yaml",
-    ),
+    "deploy": ({"deploy": f"kubectl apply -f - <<END\n{pod()}END"}, PIPE),
+    ".terraform": ({".terraform/web.yaml": pod()}, "LAB .terraform"),
+    "scalar.yaml": ({"scalar.yaml": "containers = [app]"}, PIPE),
+    "lib/main.tf": ({"lib/Chart.yaml": "type: library", "lib/main.tf": "containers = []"}, PIPE),
+    "chart.tgz": ({"chart.tgz": ""}, PIPE),
+    "typo.yaml": ({"typo.yaml": pod().replace("containers", "containres")}, "lab check typo.yaml"),
 }
 
 
@@ -192,7 +184,7 @@ def test_objects_that_may_create_pods_are_reported_with_a_command(name):
         assert entries == [(name, command.replace("LAB", f"lab {subcommand}"))]
         code, output = run(f"{subcommand} . --details")
         is_unseen_chart = subcommand == "scan" and f"{name}/Chart.yaml" in files
-        assert (code, output.splitlines()[-1][:16]) == (3 if is_unseen_chart else 0, "Not evaluated: 1")
+        assert (code, "\nNot evaluated: 1" in output) == (3 if is_unseen_chart else 0, True)
     assert "Not evaluated" in run_json("scan .")["answer"]
     assert all(name in run(f"scan . -o {output}")[1] for output in ("markdown", "sarif"))
     assert run("scan . --strict")[0] == 1
@@ -255,7 +247,7 @@ def test_long_lists_are_grouped():
 
     for subcommand in ("scan", "why"):
         code, output = run(f"{subcommand} .")
-        assert (code, "40 templates" in output.splitlines()[-1]) == (2, True)
+        assert (code, "40 files" in output.splitlines()[-1]) == (2, True)
         assert len(output.splitlines()) < 35
         assert all(f"39{suffix}" in run(f"{subcommand} . --details")[1] for suffix in (".yaml", ".j2"))
 

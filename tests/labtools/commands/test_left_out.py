@@ -33,7 +33,7 @@ def test_only_a_source_in_this_clone_is_evaluated(source, url, clone, code):
 
     exit_code, output = run("scan . --strict")
     assert exit_code == code
-    assert ("1 remote source" in output) == bool(code)
+    assert ("1 source" in output) == bool(code)
 
 
 @pytest.mark.parametrize(
@@ -54,14 +54,14 @@ def test_a_source_that_argo_cd_customizes_is_listed(settings, code):
 
     exit_code, output = run("scan . --strict")
     assert exit_code == code
-    assert ("1 customized source" in output) == bool(code)
+    assert ("1 source" in output) == bool(code)
 
 
 def test_a_source_with_a_file_of_overrides_is_listed():
     write({"web.yaml": pod(), "source.yaml": application("https://git.test/team/shop"), **ORIGIN})
     write({".argocd-source.yaml": "helm: {parameters: [{name: a, value: b}]}"})
 
-    assert "1 customized source" in run("scan .")[1]
+    assert "1 source" in run("scan .")[1]
 
 
 def test_a_source_in_this_clone_must_be_in_the_input():
@@ -79,8 +79,7 @@ def test_tests_are_skipped_and_source_code_is_no_template():
     assert run("scan web.yaml a.bats --strict")[0] != 0
     write({f"{name}.go": "Containers: x" for name in "abcd"})
     code, output = run("scan . --strict")
-    assert (code, output.splitlines()[-1]) == (1, "Not evaluated: 4 source files. Skipped: 3 test files.")
-    assert "d.go" not in output
+    assert (code, output.splitlines()[-1]) == (1, "Not evaluated: 4 files. Skipped: 3 test files.")
     assert all(name in run("scan . --details")[1] for name in ("d.go", "a.bats"))
 
 
@@ -90,7 +89,10 @@ def test_a_template_in_a_directory_is_listed_and_a_broken_manifest_is_an_error(s
     write({"web.yaml": pod(), "hack/t.yaml": pod(spec=action)})
 
     code, output = run(f"{subcommand} .")
-    assert (code, output.splitlines()[-1]) == (0, "  1 template: render each, or use --live")
+    assert (code, output.splitlines()[-1]) == (
+        0,
+        f"  1 file (hack/t.yaml): the file is a template. Use: COMMAND | lab {subcommand} -",
+    )
     assert run(f"{subcommand} hack/t.yaml")[0] == 2
     write({"hack/t.yaml": pod(metadata='annotations: {a: "{{ b }}"}') + "   args: [\n"})
     assert run(f"{subcommand} .")[0] == 2
@@ -136,4 +138,4 @@ def test_a_useless_pattern_is_named():
 def test_a_template_of_jinja_that_includes_another_is_listed():
     write({"web.yaml": pod(), "a.yaml": 'apiVersion: v1\nkind: Service\n{% include "deployment.j2" %}\n'})
 
-    assert run("scan . --strict")[1].endswith("Not evaluated: 1 template.\n")
+    assert run("scan . --strict")[1].endswith("Not evaluated: 1 file.\n")

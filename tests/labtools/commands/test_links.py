@@ -7,11 +7,9 @@ import pytest
 
 from lab.cli.main import main
 from lab.core.model import EXIT_FALSIFIED, EXIT_OK, EXIT_UNKNOWN
-from labtools.reader.file_parts import read_parts
-from labtools.reader.listing import Listing
-from labtools.reader.walk import InputReader, InputSelection
 from labtools.unjudged.gaps import Gap
 from tests.labtools.commands.test_render import needs_helm
+from tests.labtools.manifests import keep_input
 
 POD = """\
 apiVersion: v1
@@ -87,7 +85,7 @@ def test_the_link_is_named_and_its_target_is_not_quoted(capfd, files, command):
 def test_such_a_part_fails_a_check(files):
     write(files)
 
-    source = read_parts(InputReader(InputSelection(listing=Listing(["deploy"]), renders=True, is_exhaustive=True)))
+    source = keep_input("deploy", renders=True)
 
     assert not source.charts
     assert [part.title for part in source.parts if part.gap is None] == ["Pod clean"]

@@ -38,10 +38,8 @@ def test_a_workload_counts_once(root):
     assert "lab-render" not in run("scan . --render --details")[1]
 
 
-@pytest.mark.matrix
-@pytest.mark.parametrize("root", ["resources: [team]", REMOTE])
-def test_another_namespace_is_another_workload(root):
-    write_nested(f"namespace: z\n{root}")
+def test_another_namespace_is_another_workload():
+    write_nested("namespace: z\nresources: [team]")
 
     assert sorted(entry["namespace"] for entry in run_json("why . --render")["pods"]) == ["x", "z"]
 
@@ -68,7 +66,7 @@ def test_nothing_of_the_lab_reaches_a_pod_or_the_input(metadata, kept):
     write_nested("resources: [team]", pod(metadata=metadata, spec=EMPTY_BLOCK))
     before = {path: path.is_file() and path.read_bytes() for path in Path().rglob("*")}
 
-    [workload] = PodFinder(open_input(".", renders=True, is_exhaustive=True), "try").stream()
+    [workload] = PodFinder(open_input(".", renders=True), "try").stream()
     assert workload.metadata == {"name": "web", "namespace": "x", **kept}
     assert workload.spec["resources"] == {}
     assert "lab-marker" not in run("scan . --render -o json")[1]

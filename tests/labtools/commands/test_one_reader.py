@@ -3,6 +3,7 @@
 import io
 import json
 import shutil
+import subprocess
 from pathlib import Path
 
 import pytest
@@ -12,15 +13,15 @@ from lab.core.model import NodeError
 from labtools.check.server_answers import ServerAnswer
 from labtools.check.servers import Servers
 from labtools.helm.chart import Chart
-from labtools.reader.listing import Listing
-from labtools.reader.values import list_values_files
-from labtools.reader.walk import InputReader, InputSelection
-from labtools.scan.values_files import scan_values_files
+from labtools.helm.known_charts import Charts
+from labtools.pods.finder import PodFinder
+from labtools.reader.values import ValuesFinder
 from labtools.tryout import run
 from tests.helpers.captures import ROOT
 from tests.labtools.check.fakes import build_exchange
 from tests.labtools.check.samples import write_chart, write_deployment, write_files, write_object
 from tests.labtools.commands.test_render import needs_helm, needs_kubectl
+from tests.labtools.manifests import open_input
 
 pytestmark = [needs_helm, needs_kubectl]
 
@@ -69,6 +70,7 @@ def test_all_commands_name_the_same_parts_with_the_same_errors(ask):
         "why . --render": "unexplained",
         "scan . --render": "not_evaluated",
     }
+    Path("chart/values-prod.yaml").unlink()
     first, *others = ({part["file"]: part["error"] for part in ask(line)[0][key]} for line, key in lines.items())
 
     assert first.keys() == {"broken", "far", "lost"}
@@ -109,8 +111,9 @@ def test_a_scan_evaluates_the_values_files_that_the_check_renders(ask):
     write_files({**values, "shop/app/values.yaml": "name: web", "shop/app/notes.yaml": "owner: nobody"})
 
     rendered = {part["values"] for part in ask("check shop")[0]["objects"] if part["values"]}
-    reader = InputReader(InputSelection(listing=Listing(["shop"]), renders=True))
-    scanned = {scan.file for scan in scan_values_files(reader, (36,))}
+    finder = PodFinder(open_input("shop", renders=True), "scan", versions=["1.36.0"])
+    list(finder.open())
+    scanned = {rendering.job.variant.name for rendering in finder.rendering.other_renderings}
 
     assert rendered == scanned == values.keys()
     assert ask("scan shop --render")[0]["unused_values"] == []
@@ -147,9 +150,12 @@ def test_values_are_found_although_a_template_may_read_any_file(ask):
 
 
 @pytest.mark.exhaustive
-def test_values_in_a_hidden_folder_are_named_and_rendered_on_request(ask):
+def test_values_in_an_ignored_hidden_folder_are_named_and_rendered_on_request(ask):
     hidden = "shop/app/.env/prod.yaml"
     write_shop({hidden: "name: prod", "shop/app/.github/workflows/test.yml": "name: test\njobs: {}"})
+    assert {part["values"] for part in ask("check shop")[0]["objects"]} == {None, hidden}
+    write_files({".gitignore": ".env/"})
+    subprocess.run(["git", "init", "--quiet"], check=True)
 
     assert [entry["file"] for entry in ask("scan shop --render")[0]["unused_values"]] == [hidden]
     assert [(part["file"], part["fails"]) for part in ask("check shop")[0]["not_judged"]] == [(hidden, False)]
@@ -165,7 +171,7 @@ def test_a_scan_names_no_values_outside_of_its_input(ask):
 def test_values_with_requests_get_the_command_that_renders_them(ask, file):
     write_shop({file: "resources: {requests: {cpu: 1}}"})
     [entry] = ask("why shop --render")[0]["unexplained"]
-    assert entry["command"] == f"helm template --values={file} shop/app | lab why -"
+    assert entry["command"] == f"lab why shop -f {file} --render"
     assert ask("scan shop --render")[0]["not_evaluated"] == []
 
 
@@ -196,7 +202,7 @@ def test_a_file_that_a_template_names_is_data_even_with_the_keys_of_the_values(a
 def test_the_settings_of_another_program_are_no_values(tmp_path, monkeypatch, file, text, template):
     monkeypatch.chdir(tmp_path)
     write_shop({f"shop/app/{file}": text, "shop/app/values.yaml": "name: a\nconfig: {file: files/app.yaml}"}, template)
-    assert list_values_files("shop/app", Chart.open("shop/app")) == []
+    assert ValuesFinder(Charts()).list_files("shop/app", Chart.open("shop/app")) == []
 
 
 @pytest.mark.parametrize(
@@ -215,7 +221,7 @@ def test_the_settings_of_another_program_are_no_values(tmp_path, monkeypatch, fi
 def test_values_are_found_by_their_name_or_their_keys(tmp_path, monkeypatch, file, text, template):
     monkeypatch.chdir(tmp_path)
     write_shop({file: text}, template)
-    assert list_values_files("shop/app", Chart.open("shop/app")) == [file]
+    assert ValuesFinder(Charts()).list_files("shop/app", Chart.open("shop/app")) == [file]
 
 
 def test_a_file_that_may_be_values_or_data_is_named(ask):
@@ -230,7 +236,7 @@ def test_values_for_the_alias_of_a_missing_dependency_are_found(tmp_path, monkey
     monkeypatch.chdir(tmp_path)
     dependency = "{name: redis, alias: cache, repository: 'https://charts.test'}"
     write_files(write_chart(rest=f"dependencies: [{dependency}]") | {"app/prod.yaml": "cache: {replicas: 3}"})
-    assert list_values_files("app", Chart.open("app")) == ["app/prod.yaml"]
+    assert ValuesFinder(Charts()).list_files("app", Chart.open("app")) == ["app/prod.yaml"]
 
 
 @pytest.mark.parametrize(

@@ -39,12 +39,14 @@ def test_a_scan_without_findings_has_one_line_for_each_kind_of_input():
     assert output.splitlines() == [
         "Not affected in what was evaluated: 1 pod spec in 32 objects.",
         "Not evaluated (--details lists them):",
-        "  1 Helm chart: add --render",
-        "  30 Helm releases: check the cluster with --live",
+        "  30 Helm releases (release-0.yaml and 29 more): the lab does not render a controller's release.",
+        "    Use: lab scan --live",
         "Skipped: 1 test file, 1 unparsable file.",
+        "Not scanned:",
+        "  Helm chart shop: it is not rendered. Add --render, --exclude /shop/Chart.yaml or --templates",
     ]
     for flag in ("--details", "--strict"):
-        assert all(text in run(f"scan . {flag}")[1] for text in ("helm template shop", "dns.yaml:5"))
+        assert all(text in run(f"scan . {flag}")[1] for text in ("lab scan shop --render", "dns.yaml:5"))
 
 
 @pytest.mark.matrix

@@ -145,12 +145,12 @@ def test_other_values_are_evaluated(calls):
 def test_a_failure_has_the_reason_of_the_tool_and_its_files_are_read(calls):
     write({**chart("bad", web=AFFECTED), "bad/fails": "", **chart("empty"), **chart("good", web=pod())})
 
-    assert list_skipped("scan . --render") == [("bad", "a value is required"), ("empty", "helm rendered no object")]
+    assert list_skipped("scan . --render") == [("bad", "a value is required"), ("empty", None)]
     assert list_findings("scan . --render") == [("bad/templates/web.yaml", 5, "yes")]
     for line in ("scan .", "why .", "scan . -o sarif", "scan . -o markdown"):
         output = run(f"{line} --render --details")[1]
         assert "bad: a value is required" in output
-        assert "Try --render" not in output
+        assert "Add --render" not in output
 
 
 def test_a_tool_that_hangs_is_stopped(calls, monkeypatch):
@@ -341,15 +341,15 @@ def test_an_unused_component_has_no_command(flags):
 
     for subcommand in ("scan", "why"):
         output = run(f"{subcommand} . {flags} --details")[1]
-        assert output.endswith("Not evaluated: 1 unused component.\n")
+        assert output.endswith("Not evaluated: 1 component.\n")
         assert "kubectl kustomize" not in output
         assert "Use:" not in output
 
 
 def test_no_path_in_a_command_reads_as_a_flag():
-    write({f"-k/{K}": "resources: [missing]", "-c/Chart.yaml": "", "-a.jsonnet": "{containers: []}", "-b.txt": pod()})
-    write({"-d.yaml": pod().replace("containers", "containres"), "-e/.hidden/a.yaml": pod()})
+    write({f"-k/{K}": "resources: [missing]", "-c/Chart.yaml": "", "-b.txt": pod()})
+    write({"-d.yaml": pod().replace("containers", "containres"), "-e/.terraform/a.yaml": pod()})
 
     commands = [entry["command"] for entry in run_json("scan .")["not_evaluated"]]
-    assert len(commands) == 6
+    assert len(commands) == 5
     assert all(" ./-" in command for command in commands)

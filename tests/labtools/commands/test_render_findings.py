@@ -161,9 +161,7 @@ def test_a_chart_is_rendered_for_the_versions_in_question(calls, monkeypatch):
     assert [answer["class"] for answer in old["answers"] + new["answers"]] == ["Burstable", "BestEffort"]
     assert new["warnings"] == ["the chart renders it like this only for Kubernetes 1.36"]
     calls.unlink()
-    monkeypatch.setattr(
-        workflow, "_check_first", lambda trial, reader, parts, *_: (find_pods(trial, reader, parts, {}), 0)
-    )
+    monkeypatch.setattr(workflow, "_check_first", lambda trial, kept, *_: (find_pods(trial, kept, {}), 0))
     run("try . --render --versions v1.35.4,1.37")
     assert sorted(word for word in calls.read_text().split() if "kube" in word) == [
         "--kube-version=1.35.4",
@@ -269,51 +267,14 @@ def test_a_url_in_an_argument_is_not_a_file():
 def test_a_command_that_has_just_failed_is_not_suggested(calls):
     write({**chart("app", web=HEALTHY), "app/fails": "", f"k/{K}": "resources: [missing.yaml]"})
 
-    assert list_commands("scan . --render") == ["helm template --values=VALUES.yaml app | lab scan -", ""]
+    assert list_commands("scan . --render") == ["lab scan app -f FILE", "lab scan --live"]
 
 
-def test_the_dependencies_of_an_old_chart_are_fetched_by_its_command():
-    write({**chart("app"), "app/requirements.yaml": "dependencies: [{name: db}]"})
+@needs_kubectl
+def test_a_kustomization_that_needs_flags_gets_its_own_build():
+    write({f"k/{K}": "generators: [a.yaml]", "k/a.yaml": "{apiVersion: a/v1, kind: A, metadata: {name: a}}"})
 
-    assert list_commands("scan .") == ["helm template --dependency-update app | lab scan -"]
-
-
-RELEASE = "apiVersion: helm.toolkit.fluxcd.io/v2\nkind: HelmRelease\nmetadata: {name: %s}\nspec: {}\n"
-FLUX = "{apiVersion: kustomize.toolkit.fluxcd.io/v1, kind: Kustomization, spec: {path: ./app, targetNamespace: docs}}"
-
-
-@pytest.mark.parametrize(
-    ("files", "command"),
-    [
-        ({}, "lab scan --live"),
-        ({"z.yaml": FLUX}, "(helm get manifest wiki -n docs && helm get hooks wiki -n docs) | lab scan -"),
-        (
-            {f"app/{K}": "{namespace: x, resources: [a.yaml]}"},
-            "(helm get manifest wiki -n x && helm get hooks wiki -n x) | lab scan -",
-        ),
-    ],
-)
-def test_the_command_for_a_release_has_its_namespace(files, command):
-    write({"app/a.yaml": RELEASE % "wiki", **files})
-
-    assert list_commands("scan .") == [command]
-
-
-@pytest.mark.parametrize(
-    ("kind", "has_namespace"), [("OCIRepository", True), ("Bucket", True), ("GitRepository", False)]
-)
-def test_only_the_path_in_a_git_repository_starts_at_the_root_of_the_clone(kind, has_namespace):
-    flux = FLUX.replace("path:", f"sourceRef: {{kind: {kind}, name: a}}, path:")
-    write({".git/config": "", "k8s/app/a.yaml": RELEASE % "wiki", "k8s/z.yaml": flux})
-
-    assert any("wiki -n docs" in command for command in list_commands("scan .")) == has_namespace
-
-
-def test_many_releases_get_one_line():
-    write({f"{name}.yaml": RELEASE % name for name in "abcd"})
-
-    assert "  4 HelmRelease objects (--details): lab scan --live\n" in run("scan . --strict")[1]
-    assert "d.yaml" in run("scan . --details")[1]
+    assert list_commands("scan . --render") == ["kubectl kustomize --enable-alpha-plugins k | lab scan -"]
 
 
 def test_documentation_and_api_descriptions_are_no_templates():
@@ -383,8 +344,8 @@ def test_each_version_gets_the_pod_spec_that_is_rendered_for_it(calls, monkeypat
     def plan_group(trial, cells, workloads, counted, machine, folder):
         return record(workloads, [cell.minor for cell in cells])
 
-    def plan_pods(trial, reader, parts, folders, on_kept):
-        source = find_pods(trial, reader, parts, {})
+    def plan_pods(trial, kept, folders, on_kept):
+        source = find_pods(trial, kept, {})
         return {}, sum(planning.plan_pods(trial, source.workloads, Judged((), {}), folders).groups)
 
     monkeypatch.setattr(workflow, "_check_first", plan_pods)

@@ -67,7 +67,7 @@ def test_rendering_without_helm_does_not_pass(monkeypatch):
 def test_a_values_file_is_evaluated(capfd, defaults, file, answer):
     require_program("helm")
     write("deploy/shop/values.yaml", defaults)
-    assert main(["scan", "deploy", "--render"]) == 0
+    assert main(["scan", "deploy", "--render"]) == (3 if "''" in defaults else 0)
     write(f"deploy/{file}", AFFECTED)
     capfd.readouterr()
 
@@ -86,5 +86,5 @@ def test_why_keeps_the_defaults_and_names_the_other_values(capfd):
     assert main(["why", "deploy", "--render"]) == 0
 
     output = " ".join(capfd.readouterr().out.split())
-    assert "not those of deploy/shop/values-prod.yaml" in output
+    assert "lab why deploy -f deploy/shop/values-prod.yaml" in output
     assert "is BestEffort" not in output

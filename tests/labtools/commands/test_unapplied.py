@@ -56,7 +56,7 @@ def test_an_empty_block_is_possibly_affected_if_something_may_add_requests(files
     assert {(source["file"], source["line"]) for entry in findings for source in entry["sources"]} == {
         ("base/web.yaml", 5)
     }
-    assert run(f"scan . {flags} --cluster-version 1.37")[0] == 0
+    assert run(f"scan . {flags} --cluster-version 1.37 --templates")[0] == 0
 
 
 @needs_kubectl
@@ -69,34 +69,29 @@ def test_a_patch_that_was_applied_leaves_no_warning():
 
 
 @pytest.mark.parametrize(
-    ("source", "noun"),
+    ("source", "is_listed"),
     [
-        (flux("interval: 1m, prune: true, targetNamespace: a, patches: []", repository="ref: {branch: a}"), ""),
-        (application_set("goTemplate: true, generators: [{list: {elements: [{a: b}]}}]"), ""),
-        (flux("futureKey: a"), "customized source"),
-        (flux("postBuild: {substitute: {a: b}}"), "customized source"),
-        (flux(repository="include: [{repository: {name: b}}]"), "remote source"),
-        (application_set("templatePatch: 'spec: {}'"), "customized source"),
-        (argo("ApplicationSet", "templatePatch: 'spec: {}'"), "remote source"),
+        (flux("interval: 1m, prune: true, targetNamespace: a, patches: []", repository="ref: {branch: a}"), False),
+        (application_set("goTemplate: true, generators: [{list: {elements: [{a: b}]}}]"), False),
+        (flux("futureKey: a"), True),
+        (flux("postBuild: {substitute: {a: b}}"), True),
+        (flux(repository="include: [{repository: {name: b}}]"), True),
+        (application_set("templatePatch: 'spec: {}'"), True),
+        (argo("ApplicationSet", "templatePatch: 'spec: {}'"), True),
         (
             application_set("generators: [{merge: {generators: [{list: {template: {spec: {a: b}}}}]}}]"),
-            "customized source",
+            True,
         ),
-        (argo("Application", f"source: {{{SOURCE}, directory: {{jsonnet: {{libs: [a]}}}}}}"), "customized source"),
-        (argo("Application", f"source: {{{SOURCE}, helm: {{apiVersions: [a/v1]}}}}"), "customized source"),
-        ("apiVersion: apiextensions.k8s.io/v1\nkind: CustomResourceDefinition\nspec: {a: {repoURL: {}, path: {}}}", ""),
+        (argo("Application", f"source: {{{SOURCE}, directory: {{jsonnet: {{libs: [a]}}}}}}"), True),
+        (argo("Application", f"source: {{{SOURCE}, helm: {{apiVersions: [a/v1]}}}}"), True),
+        (
+            "apiVersion: apiextensions.k8s.io/v1\nkind: CustomResourceDefinition\nspec: {a: {repoURL: {}, path: {}}}",
+            False,
+        ),
     ],
 )
-def test_a_source_is_evaluated_only_if_all_of_its_keys_are_neutral(source, noun):
+def test_a_source_is_evaluated_only_if_all_of_its_keys_are_neutral(source, is_listed):
     write({"base/web.yaml": pod(), "source.yaml": source, **ORIGIN})
 
     code, output = run("scan . --strict")
-    assert code == bool(noun)
-    assert noun in output
-
-
-def test_a_component_of_a_source_is_not_unused():
-    write({"base/web.yaml": pod(), "source.yaml": flux("components: [../more]"), **ORIGIN})
-    write({f"more/{K}": f"{{kind: Component, {PATCHES}}}"})
-
-    assert [entry["file"] for entry in run_json("scan .")["not_evaluated"]] == ["source.yaml"]
+    assert (code, "1 source" in output) == (int(is_listed), is_listed)

@@ -5,8 +5,8 @@ import pytest
 from tests.labtools.commands.test_accounting import EMPTY_BLOCK, K, folder, pod, run, run_json, write  # noqa: F401
 from tests.labtools.commands.test_render import AFFECTED, chart, list_findings, needs_helm
 
-HELM = "NOT RENDERED: install helm 3.16 or later: https://helm.sh/docs/intro/install/"
-KUBECTL = "NOT RENDERED: install kubectl: https://kubernetes.io/docs/tasks/tools/"
+HELM = "install helm 3.16 or later: https://helm.sh/docs/intro/install/"
+KUBECTL = "install kubectl: https://kubernetes.io/docs/tasks/tools/"
 CHART = chart("app", web=pod())
 KUSTOMIZATION = {"base/web.yaml": pod(), f"base/{K}": "resources: [web.yaml]"}
 
@@ -18,24 +18,27 @@ def no_programs(monkeypatch):
 
 @pytest.mark.usefixtures("no_programs")
 @pytest.mark.parametrize(
-    ("files", "first", "code"),
+    ("files", "advice", "code"),
     [
         (CHART, [HELM], 3),
         (KUSTOMIZATION, [KUBECTL], 3),
-        (CHART | chart("db", db=pod()) | KUSTOMIZATION, [HELM, KUBECTL], 3),
+        (CHART | chart("db", db=pod()) | KUSTOMIZATION, [HELM, HELM, KUBECTL], 3),
         (CHART | {"affected.yaml": AFFECTED}, [HELM], 1),
     ],
 )
-def test_a_missing_program_comes_first(files, first, code):
+def test_a_missing_program_comes_last(files, advice, code):
     write({**files, "debug.yaml": pod("debug")})
 
     actual, output = run("scan . --render")
 
-    assert (actual, output.splitlines()[: len(first)]) == (code, first)
+    assert (actual, [line.partition("To render it, ")[2] for line in output.splitlines()[-len(advice) :]]) == (
+        code,
+        advice,
+    )
     assert run("scan . --render --strict")[0] == 1
-    assert run_json("scan . --render")["answer"].startswith("AFFECTED" if code == 1 else first[0])
-    assert first[0] in run("scan . --render -o codequality")[1]
-    assert "NOT RENDERED" not in run("scan .")[1]
+    assert run("scan . --render --templates")[0] == code
+    assert advice[0] in run("scan . --render -o codequality")[1]
+    assert "install" not in run("scan .")[1]
 
 
 @pytest.mark.usefixtures("no_programs")
@@ -45,7 +48,7 @@ def test_a_named_chart_says_how_to_get_helm():
     code, output = run("scan --helm app")
 
     assert code == 2
-    assert HELM.removeprefix("NOT RENDERED: ") in " ".join(output.split())
+    assert HELM in " ".join(output.split())
     assert "helm template CHART | lab scan -" in " ".join(output.split())
 
 
@@ -69,7 +72,7 @@ def test_a_folder_with_only_a_clean_template_passes():
 
     code, output = run("scan .")
 
-    assert (code, "NOTHING READ" in output, "1 template" in output) == (0, False, True)
+    assert (code, "NOTHING READ" in output, "is a template" in output) == (0, False, True)
     assert run("scan . --strict")[0] == 1
 
 

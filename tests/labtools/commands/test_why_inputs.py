@@ -154,13 +154,13 @@ def test_fragments_are_listed_and_get_no_class(why):
     result = why(". --json")
     assert [entry["location"]["file"] for entry in result["pods"]] == ["web.yaml"]
     assert [entry["file"] for entry in result["unexplained"]] == [
+        "chart",
+        "prod",
         "db.yaml",
         "release.yaml",
-        "chart",
         "patches/etcd.yaml",
-        "prod",
     ]
-    assert "kubectl kustomize" in why("prod/more/env.yaml", code=2)
+    assert "lab why prod --render" in why("prod/more/env.yaml", code=2)
     assert len(load_workloads(".")) == 1
     assert main(["try", "prod/more/env.yaml"]) == 2
 

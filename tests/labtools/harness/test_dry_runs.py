@@ -17,10 +17,9 @@ from lab.stages.common.admissions.requests import format_rejection
 from labtools.check.discovery import Discovery
 from labtools.check.planning import plan_questions
 from labtools.check.submitting import submit
-from labtools.reader.file_parts import read_parts
 from labtools.tryout import adhoc
 from labtools.tryout.judged import VersionAnswers
-from tests.labtools.manifests import load_workloads, open_input, parse_workloads
+from tests.labtools.manifests import keep_input, load_workloads, parse_workloads
 from tests.rules.test_api_servers import CELLS, select_servers, server  # noqa: F401
 
 UNGATED = [cell for cell in CELLS if len(cell) == 1]
@@ -137,7 +136,7 @@ def test_a_number_that_json_lacks_is_refused_as_by_kubectl(server, tmp_path, spe
 def check_objects(api_server, folder, text):
     """Return the answers of the check that precedes the pods."""
     (folder / "input.yaml").write_text(text)
-    source = read_parts(open_input(folder / "input.yaml", is_exhaustive=True))
+    source = keep_input(folder / "input.yaml")
     submissions = plan_questions(source).submissions
     return VersionAnswers(submit(api_server.kubectl, Discovery.read(api_server.kubectl), submissions))
 

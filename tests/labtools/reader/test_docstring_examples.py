@@ -2,10 +2,10 @@
 
 import doctest
 
-from labtools.reader import file_parts
+from labtools.reader import stream
 
 
 def test_the_examples_are_true():
-    failed, attempted = doctest.testmod(file_parts)
+    failed, attempted = doctest.testmod(stream)
     assert attempted
     assert not failed

@@ -16,13 +16,12 @@ from labtools.helm.values_files import ValuesFile
 from labtools.pods.finder import PodFinder
 from labtools.reader.build_parts import Builds
 from labtools.reader.chart_parts import add_parts
-from labtools.reader.file_parts import read_parts
 from labtools.reader.listing import Listing
 from labtools.reader.rendering import RenderingJob, render_all
 from labtools.unjudged.gaps import Gap, Unjudged
 from tests.helpers.selection import scale_examples
 from tests.labtools.check.samples import DEFINITION, SETTINGS, write_chart, write_deployment, write_files
-from tests.labtools.manifests import open_input
+from tests.labtools.manifests import keep_input, open_input
 
 needs_helm = pytest.mark.skipif(not shutil.which("helm"), reason="helm is not installed")
 needs_kubectl = pytest.mark.skipif(not shutil.which("kubectl"), reason="kubectl is not installed")
@@ -40,7 +39,7 @@ def enter_empty_directory(tmp_path, monkeypatch):
 def read(files, paths=(".",), values=()):
     write_files(files)
     passed = [ValuesFile(name, name) for name in values]
-    return read_parts(open_input(*paths, renders=True, is_exhaustive=True, values=passed))
+    return keep_input(*paths, renders=True, values=passed)
 
 
 def list_variants(source):
@@ -67,7 +66,7 @@ def list_accounted_files(source):
 def test_a_kustomization_follows_a_link_only_into_the_input(paths, is_built):
     write_files({"repo.txt": "a", "repo/kustomization.yaml": "configMapGenerator: [{name: a, files: [note.txt]}]"})
     Path("repo/note.txt").symlink_to("../repo.txt")
-    [build] = open_input(*paths, renders=True).builds
+    [build] = open_input(*paths, renders=True).build(with_bases=False)
     assert bool(build.documents) == is_built
 
 
@@ -90,8 +89,8 @@ def test_a_kustomization_that_links_to_the_outside_is_not_in_the_input():
 def test_a_base_is_excused_only_for_being_incomplete_or_empty(failure, gaps):
     write_files({"base/kustomization.yaml": "resources: []", "prod/kustomization.yaml": "resources: [../base]"})
     reader = open_input(".")
-    reader.builds = [replace(build, failure=Unjudged(failure, build.folder)) for build in reader.builds]
-    assert [part.gap for part in Builds(reader).list_parts()] == [*gaps, failure]
+    builds = [replace(build, failure=Unjudged(failure, build.folder)) for build in reader.planned_builds]
+    assert [part.gap for part in Builds(reader, builds).list_gaps()] == [*gaps, failure]
 
 
 @pytest.mark.parametrize("others", [{}, BLOG, write_chart(".")], ids=["alone", "sibling", "parent"])
@@ -162,7 +161,7 @@ def test_a_helmfile_is_an_unrendered_release(file, text):
 @pytest.mark.parametrize(("folder", "is_built"), [("charts/api/deploy", True), ("charts/api/templates", False)])
 def test_a_kustomization_in_a_subchart_is_built_unless_it_is_a_template(folder, is_built):
     write_files(UMBRELLA | {f"shop/{folder}/kustomization.yaml": "resources: []"})
-    assert bool(open_input(".").builds) == is_built
+    assert bool(open_input(".").planned_builds) == is_built
 
 
 @needs_helm
@@ -174,7 +173,7 @@ def test_a_definition_of_a_subchart_is_judged_once():
 @needs_helm
 def test_the_pod_of_a_subchart_runs_only_as_its_parent_deploys_it():
     write_files(UMBRELLA)
-    finder = PodFinder(open_input(".", renders=True, is_exhaustive=True), "try", versions=["1.37.0"])
+    finder = PodFinder(open_input(".", renders=True), "try", versions=["1.37.0"])
     assert len(list(finder.stream())) == 1
 
 

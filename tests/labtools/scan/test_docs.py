@@ -103,7 +103,7 @@ def test_a_scan_downloads_locked_and_unlocked_dependencies(chart_repository):
         )
     subprocess.run(["helm", "dependency", "update", "clone/locked"], check=True, timeout=60)
     shutil.rmtree("clone/locked/charts")
-    assert "3 Helm charts: add --download" in run("scan clone --render")[1]
+    assert run("scan clone --render")[1].count("Add --download") == 3
     assert run("scan --helm clone/locked --download")[0] == 1
     assert "Pod web" in run("why clone/locked --download")[1]
 
