@@ -97,9 +97,11 @@ def test_missing_and_the_summary_agree_after_any_edit(measured, capfd, name, num
         assert main(["plan", str(folder), *RUN[1:], "v1.37.1", "--missing"]) == 0
         is_reused = "Nothing is missing" in capfd.readouterr().out
         assert main(["summary", str(folder)]) == 0
-        assert is_reused == ("changed since" not in (folder / "results/summary.md").read_text())
+        summary = (folder / "results/summary.md").read_text()
+    assert is_reused == ("changed since" not in summary and "another release" not in summary)
+    assert is_reused == (is_current and not is_upgraded)
     # After an upgrade of the lab, only files that were not touched at all are known to be the measured ones.
-    assert is_reused == (is_current and (not is_upgraded or file == "CLAIM.md"))
+    assert ("changed since" not in summary) == (is_current and (not is_upgraded or file == "CLAIM.md"))
 
 
 @pytest.mark.exhaustive
@@ -126,8 +128,8 @@ def test_changed_steps_and_node_settings_are_named_everywhere(tmp_path, capfd, n
 def test_after_an_upgrade_of_the_lab_a_version_is_added_in_a_separate_table(experiment, node, monkeypatch, capfd):
     assert main([*RUN, "v1.37.1"]) == 0
     upgrade_lab(monkeypatch)
-    assert main([*RUN, "v1.37.1,v1.37.2", "--missing", "--junit", "claims.xml"]) == 0
-    assert node.count_nodes() == 2
+    assert main([*RUN, "v1.37.2"]) == 0
+    assert main(["summary", "--junit", "claims.xml"]) == 0
     assert list(read_junit().values()) == ["system-out"] * 2
     visible = re.sub("<details>.*?</details>", "", read_summary(), flags=re.DOTALL)
     assert "changed since" not in read_summary()
@@ -137,7 +139,8 @@ def test_after_an_upgrade_of_the_lab_a_version_is_added_in_a_separate_table(expe
     assert main(["diff", "v1.37.1", "v1.37.2", "--json"]) == 0
     assert json.loads(capfd.readouterr().out)["inputs_that_differ"] == ["class: the release of the lab"]
 
-    assert main([*RUN, "v1.37.1"]) == 0
+    assert main([*RUN, "v1.37.1,v1.37.2", "--missing"]) == 0
+    assert node.count_nodes() == 3
     assert "separate tables" not in read_summary()
 
 

@@ -40,7 +40,8 @@ def reference():
 def measure(reference, *labels, stage=None):
     """Return attempts of the reference as if the user had measured them."""
     chosen = [reading for reading in reference if reading.cell.label in labels and stage in (None, reading.stage)]
-    return [replace(reading, run_id="20270101T000000Z-0000", is_reference=False) for reading in chosen]
+    own = {"run_id": "20270101T000000Z-0000", "is_reference": False}
+    return [replace(reading, **own, extra=reading.extra | {"revision": 16}) for reading in chosen]
 
 
 def change(readings, label, claim, **fields):
