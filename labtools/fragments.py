@@ -1,8 +1,8 @@
 """Recognize text and objects that describe only part of a pod, or from which a tool or controller creates pods."""
 
+import os
 import re
 from collections.abc import Iterator
-from pathlib import Path
 from typing import Any
 
 from lab.manifest.workloads import Object, Workload, get_group, get_mapping, is_built_in, list_mappings
@@ -65,17 +65,17 @@ def has_sign_of_pods(text: str) -> bool:
 
 def is_documentation(file: str) -> bool:
     """Return whether a file has the name of a text for people. Nothing deploys its examples."""
-    return _DOCUMENTATION.search(Path(file).name) is not None
+    return _DOCUMENTATION.search(os.path.basename(file)) is not None
 
 
 def is_source_code(file: str, text: str) -> bool:
     """Return whether a file is a program or a script."""
-    return text.startswith("#!") or _SOURCE_CODE.search(Path(file).name) is not None
+    return text.startswith("#!") or _SOURCE_CODE.search(os.path.basename(file)) is not None
 
 
 def is_test(file: str) -> bool:
     """Return whether a file has a name by which a test runner finds it. A directory `test` may be an environment."""
-    return _TEST.search(Path(file).name) is not None
+    return _TEST.search(os.path.basename(file)) is not None
 
 
 def is_chart_test(obj: Object) -> bool:
@@ -116,7 +116,7 @@ def is_patch(workload: Workload) -> bool:
 
 def is_patch_file(file: str) -> bool:
     """Return whether a file or its directory is named as patches are."""
-    return _PATCH_FILE.search(Path(file).as_posix()) is not None
+    return _PATCH_FILE.search(file) is not None
 
 
 def _lacks_image(workload: Workload) -> bool:

@@ -307,7 +307,11 @@ class Chart:
             return
         dependents = (*self._dependents, os.path.realpath(self.location.file))
         for repository in dict.fromkeys(str(entry.get("repository")) for entry in declared):
-            location = self.location.join(repository.removeprefix("file://"))
+            path = repository.removeprefix("file://")
+            # Behind a link to the chart, `..` is the parent of the link's target.
+            location = self.location.join(path)
+            if not os.path.isdir(location.file):
+                location = Location(dependents[-1]).join(path)
             if not repository.startswith("file://") or not os.path.isfile(location.join(CHART_FILE).file):
                 continue
             if os.path.realpath(location.file) not in dependents:

@@ -10,7 +10,7 @@ DEFAULT_FILES = (CHART_FILE, "values.yaml", "values.schema.json")
 def find_chart(folder: str) -> str | None:
     """Return the chart that a directory is in. A subchart belongs to its parent."""
     start = Path(folder)
-    for path in (start, *start.parents, *start.absolute().parents):
+    for path in (start, *start.parents, *(() if start.is_absolute() else Path.cwd().parents)):
         if not _is_chart(path):
             continue
         if path.parent.name == "charts" and _is_chart(path.parent.parent):
@@ -20,7 +20,7 @@ def find_chart(folder: str) -> str | None:
 
 
 def _is_chart(folder: Path) -> bool:
-    return os.path.isfile(folder / CHART_FILE)
+    return os.path.isfile(os.path.join(folder, CHART_FILE))
 
 
 def name_in_chart(file: str, chart: str) -> str:

@@ -23,13 +23,13 @@ from lab.core.texts import format_file_name
 from labtools import links
 from labtools.external import programs
 from labtools.external.programs import Access, Fault, ToolFailure, ToolResult
-from labtools.helm.dependencies import ChartDownloader
-from labtools.kustomize import mirror
-from labtools.kustomize.errors import explain_error
 from labtools.kustomize.kustomizations import NAMES, find_file_name
 from labtools.kustomize.references import References
 from labtools.links import NOTHING_NAMED, LinkRule
 from labtools.unjudged.gaps import KUSTOMIZATION, Gap, Unjudged
+lazy from labtools.helm.dependencies import ChartDownloader
+lazy from labtools.kustomize import mirror
+lazy from labtools.kustomize.errors import explain_error
 
 _SEPARATOR = re.compile(r"^---\n", re.MULTILINE)
 METADATA = re.compile(r"^metadata:\n(?:(?: .*)?\n)*", re.MULTILINE)

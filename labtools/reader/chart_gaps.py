@@ -64,12 +64,13 @@ def _blame_values(failure: Unjudged, history: History, variants: Sequence[Histor
     """Give the failure of a values file its chart, if the file is deployed with that chart and has caused it.
 
     One beside the chart is a guess, and one in ``ci`` or ``tests`` may be meant to fail. One that fails as the defaults
-    do only lacks what another file has, if that renders the chart.
+    do only lacks what another file has, if that renders the chart. And a chart need not support old versions.
     """
     last = _get_last(history)
     variant = last.job.variant
-    is_incomplete = last.error == _get_last(variants[0]).error and any(map(_has_objects, variants))
-    is_deployed = variant.fit is Fit.CERTAIN and variant.role is Role.DEPLOYED and not is_incomplete
+    has_output = any(not (other.error or other.is_empty) for other in map(_get_last, variants))
+    is_excused = not last.error or (has_output and last.error == _get_last(variants[0]).error)
+    is_deployed = variant.fit is Fit.CERTAIN and variant.role is Role.DEPLOYED and not is_excused
     is_blamed = failure.noun == VALUES_FILE and (is_deployed or failure.gap is not Gap.VALUES_FAILED)
     return replace(failure, chart=last.job.chart.folder) if is_blamed else failure
 

@@ -13,7 +13,6 @@ from labtools.helm.chart import Chart
 from labtools.helm.charts import CHART_FILE, name_in_chart
 from labtools.helm.values_files import ValuesFile
 from labtools.reader.chart_files import find_innermost_chart, is_replaced_by_chart
-from labtools.reader.fits import rate_fits
 from labtools.reader.listing import ListedFile, Listing
 from labtools.reader.objects import has_top_level_object
 from labtools.reader.parts import Fit, Role
@@ -21,6 +20,7 @@ from labtools.reader.values import ValuesFinder, find_values_gap, has_key_of, ha
 from labtools.unjudged.gaps import VALUES_FILE, Gap, Unjudged
 lazy from labtools.external.programs import ToolFailure, ToolResult
 lazy from labtools.helm.dependencies import ChartDownloader
+lazy from labtools.reader.fits import rate_fits
 
 _TRIAL_FOLDERS = ("ci/", "example", "test")
 """The values in these directories of a chart only try it out."""

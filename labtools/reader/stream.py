@@ -162,7 +162,7 @@ class _Files:
             return None, Unjudged(Gap.OTHER_FORMAT, file, CHART if is_chart else "archive")
         if not is_expected and (not os.path.isfile(path) or is_binary(path)):
             return None
-        if not is_named and is_special_file(path):
+        if not (is_named or os.path.isfile(path)) and is_special_file(path):
             return None, Unjudged(Gap.UNREADABLE, file, error="not a regular file; name it as an argument to read it")
         try:
             text = self._reader.listing.read(path)

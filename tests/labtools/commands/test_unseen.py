@@ -68,6 +68,15 @@ def test_a_folder_is_read_once_under_its_own_name():
     assert list_findings("scan repo --exclude /common/ --exclude /a") == [("repo/prod/common/web.yaml", 5, "yes")]
 
 
+def test_a_linked_chart_has_the_dependencies_beside_its_target():
+    write({".git/HEAD": "", **chart("charts/shop"), **chart("charts/db", db=AFFECTED)})
+    with open("charts/shop/Chart.yaml", "a") as file:
+        file.write("dependencies: [{name: db, version: 1.0.0, repository: 'file://../db'}]")
+    link("prod/shop", "charts/shop")
+
+    assert run("scan prod --render")[0] == 1
+
+
 def test_a_refused_link_to_a_folder_is_only_named():
     write({"build/web.yaml": AFFECTED, "repo/web.yaml": CLEAN})
     link("repo/result", "build")
@@ -131,6 +140,8 @@ SEEN = {
     "values that fail as the defaults do": COMPLETED | {"shop/values-size.yaml": "size: 1"},
     "values beside the chart": chart("shop", web=MAY_FAIL) | {"values-prod.yaml": "fails: true"},
     "values of a test": chart("shop", web=MAY_FAIL) | {"shop/tests/values.yaml": "fails: true"},
+    "values for a newer version": COMPLETED
+    | {"shop/Chart.yaml": COMPLETED["shop/Chart.yaml"] + "kubeVersion: '>=1.35.0'", "shop/values-size.yaml": "size: 1"},
     "release": {"db.yaml": "apiVersion: helm.toolkit.fluxcd.io/v2\nkind: HelmRelease\nmetadata: {name: db}"},
 }
 
