@@ -35,7 +35,7 @@ def test_why_reports_unreadable_files_and_explains_the_others(tmp_path, capfd):
     shutil.copy(ROOT / "tests/data/charts.yaml", tmp_path)
     (tmp_path / "a-link.yaml").symlink_to("nowhere")
     (tmp_path / "binary.yaml").write_bytes(b"\x1f\x8b")
-    (tmp_path / "deep.json").write_text('{"a":' * 300 + "1" + "}" * 300)
+    (tmp_path / "deep.json").write_text('{"containers":' * 300 + "1" + "}" * 300)
     (tmp_path / "limits.yaml").write_text("apiVersion: v1\nkind: LimitRange\nmetadata: null\nspec: {limits: []}")
     assert main(["why", str(tmp_path)]) == EXIT_USAGE
     out, err = capfd.readouterr()
