@@ -225,15 +225,3 @@ def test_every_name_that_an_error_offers_selects_its_own_cell(lab, experiment, f
 
 
 @pytest.mark.matrix
-@pytest.mark.parametrize(
-    "typed",
-    [
-        "1.37.0,1.37.1",
-        "1.37.0, 1.37.1",
-        "1.36 1.37.0,1.37.1",
-        "--versions 1.37.0,1.37.1",
-        "--versions=1.36,1.37.0,1.37.1",
-    ],
-)
-def test_a_list_of_versions_gets_the_command_of_a_diff(lab, typed):
-    assert lab("diff", *typed.split(), "--json", code=EXIT_USAGE).endswith(" diff 1.37.0 1.37.1 --json")

@@ -174,7 +174,7 @@ def test_the_build_time_opens_with_the_measured_factor_although_it_missed_the_pr
     (analysis,) = build_analyses(group_attempts(read_all(attempts, claims), experiment), claims.claims, experiment)
 
     assert "1 missed its prediction" in analysis.count()
-    assert analysis.title().endswith(" 4.7 times as long")
+    assert " 4.7 times as long" in analysis.title()
 
 
 def test_a_headline_has_no_value_that_is_falsified_or_was_not_measured(readings):

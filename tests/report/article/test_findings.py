@@ -164,7 +164,7 @@ def test_other_pods_are_not_beside_the_article(readings, tmp_path, old, new, is_
     if is_measured_again:
         inputs = cpu.stamp.inputs | by_name["cpu"].hash_inputs(experiment)
         cpu = replace(cpu, stamp=replace(cpu.stamp, inputs=inputs))
-    measured, _, _ = summary.render(*analyse([cpu], experiment)).partition("## What this cannot conclude")
+    measured, _, _ = summary.render(*analyse([cpu], experiment)).partition("## What further experiments found")
     assert "article" not in measured
     assert compare([pick(readings, "class")], experiment)["the QoS class"] == [("BestEffort", "BestEffort", True)]
 
