@@ -5,9 +5,10 @@ its own Git work tree, or into a path on the command line. It may never lead int
 """
 
 import os
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable
 from contextlib import suppress
 from pathlib import Path
+from typing import NamedTuple
 
 from lab.core import texts
 from lab.core.texts import UnreadableText, format_file_name
@@ -15,17 +16,25 @@ from lab.core.texts import UnreadableText, format_file_name
 _GIT = ".git"
 
 
+class Route(NamedTuple):
+    """The real path at the ``end`` of a path, and the ``links`` among its parts."""
+
+    end: str
+    links: tuple[Path, ...] = ()
+
+
 class LinkRule:
     """The rule for a command line with some ``named`` paths. Those are read wherever they lead."""
 
     def __init__(self, named: Iterable[str] = ()) -> None:
-        paths = [path for path in named if path != "-"]
-        self._named_paths = {Path(os.path.realpath(path)) for path in paths}
-        self._named_links = {link for path in paths for link in _list_links(path)}
+        self._folders: dict[str, Route] = {}
+        routes = [self._trace(path) for path in named if path != "-"]
+        self._named_paths = {Path(route.end) for route in routes}
+        self._named_links = {link for route in routes for link in route.links}
 
     def find_leaving_link(self, path: str | Path) -> str | None:
         """Return the link through which a path leaves the input, if there is one."""
-        for link in _list_links(path):
+        for link in self._trace(path).links:
             if link not in self._named_links and not (self._may_reach(link, link) and self._may_reach(link, path)):
                 return _name_briefly(link)
         return None
@@ -50,12 +59,12 @@ class LinkRule:
 
     def find_git_path(self, path: str) -> str | None:
         """Return the name of a path that leads into ``.git`` without any link, unless the command line names it."""
-        is_in_git = any(map(is_git, Path(path).parts)) and not self._may_reach(Path(path), path)
+        is_in_git = any(map(is_git, path.split(os.sep))) and not self._may_reach(Path(path), path)
         return _name_briefly(Path(path)) if is_in_git else None
 
     def resolve(self, path: str) -> str:
         """Return the real path. One that leaves the input keeps its link, so that it is still refused."""
-        return path if self.find_leaving_link(path) else os.path.realpath(path)
+        return path if self.find_leaving_link(path) else self.find_real_path(path)
 
     def read_text(self, path: str | Path) -> str:
         """Read a file. Raise UnreadableText on failure."""
@@ -67,6 +76,17 @@ class LinkRule:
         """Return the text of a regular file, or nothing if it has none."""
         return "" if self.find_leaving_link(path) else texts.read_if_possible(path)
 
+    def find_real_path(self, path: str) -> str:
+        """Return what ``os.path.realpath`` does, but faster."""
+        return self._trace(path).end
+
+    def _trace(self, path: str | Path) -> Route:
+        """Each directory is looked up once, because every overlay asks for the files of its base."""
+        folder, name = os.path.split(path)
+        if folder not in self._folders:
+            self._folders[folder] = _extend(Route(os.getcwd()), Path(folder).parts)
+        return _extend(self._folders[folder], [name])
+
     def _may_reach(self, link: Path, path: str | Path) -> bool:
         work_tree = next((folder for folder in link.parents if (folder / _GIT).exists()), None)
         target = Path(os.path.realpath(path))
@@ -76,10 +96,6 @@ class LinkRule:
             if is_git(folder.name):
                 break
         return False
-
-
-NOTHING_NAMED = LinkRule()
-"""The strictest rule: a link may only stay in its work tree."""
 
 
 def has_git(folder: str) -> bool:
@@ -94,14 +110,15 @@ def describe(link: str) -> str:
     return f"the link {format_file_name(link)} leads out of the input"
 
 
-def _list_links(path: str | Path) -> Iterator[Path]:
-    """Yield each link among the parts of a path, with the real path of its directory."""
-    current = os.getcwd()
-    for part in Path(path).parts:
-        current = os.path.normpath(os.path.join(current, part))
-        if os.path.islink(current):
-            yield Path(current)
-            current = os.path.realpath(current)
+def _extend(route: Route, names: Iterable[str]) -> Route:
+    """Return a route that continues with the parts of a path."""
+    end, links = route
+    for name in names:
+        end = os.path.normpath(os.path.join(end, name))
+        if os.path.islink(end):
+            links = (*links, Path(end))
+            end = os.path.realpath(end)
+    return Route(end, links)
 
 
 def is_git(name: str) -> bool:

@@ -18,7 +18,7 @@ from lab.manifest.read import Item, read
 from lab.manifest.workloads import Object, list_mappings
 from labtools.helm.actions import ACTION, join_actions
 from labtools.helm.charts import CHART_FILE
-from labtools.links import NOTHING_NAMED, LinkRule
+from labtools.links import LinkRule
 
 MAX_UNPACKED_MIB = 100
 """Helm's own limit for an archive."""
@@ -64,10 +64,10 @@ class Chart:
         location: Location,
         members: Mapping[str, bytes] | None = None,
         depth: int = 0,
-        link_rule: LinkRule = NOTHING_NAMED,
+        link_rule: LinkRule | None = None,
     ) -> None:
         self.location = location
-        self.link_rule = link_rule
+        self.link_rule = link_rule or LinkRule()
         self.unreadable: list[Location] = []
         self._members = members
         self._depth = depth
@@ -100,7 +100,7 @@ class Chart:
         return self._metadata.get("type") == "library"
 
     @classmethod
-    def open(cls, path: str, link_rule: LinkRule = NOTHING_NAMED) -> Chart:
+    def open(cls, path: str, link_rule: LinkRule | None = None) -> Chart:
         """Return the chart in a directory or an archive."""
         location = Location(os.path.normpath(path))
         if os.path.isdir(path):

@@ -6,7 +6,7 @@ import re
 
 from labtools.helm.chart import Chart
 from labtools.helm.charts import DEFAULT_FILES, find_chart, name_in_chart
-from labtools.links import NOTHING_NAMED, LinkRule
+from labtools.links import LinkRule
 
 _PART = re.compile(r"^(?:templates|charts|files)/|\.md(?:\.gotmpl)?$")
 
@@ -14,8 +14,8 @@ _PART = re.compile(r"^(?:templates|charts|files)/|\.md(?:\.gotmpl)?$")
 class Charts:
     """The charts of an input. Each is read at most once."""
 
-    def __init__(self, link_rule: LinkRule = NOTHING_NAMED) -> None:
-        self.link_rule = link_rule
+    def __init__(self, link_rule: LinkRule | None = None) -> None:
+        self.link_rule = link_rule or LinkRule()
         self.find = functools.cache(find_chart)
         self.is_template = functools.cache(self._is_template)
         self.find_link = functools.cache(lambda folder: find_link(self.open(folder)))

@@ -13,7 +13,7 @@ from typing import Any, NamedTuple
 from lab.manifest.read import Item, format_argument, identify_file, read
 from lab.manifest.workloads import Object, get_mapping, list_mappings
 from labtools.fragments import walk_mappings
-from labtools.links import NOTHING_NAMED, LinkRule
+from labtools.links import LinkRule
 
 NAMES = ("kustomization.yaml", "kustomization.yml", "Kustomization")
 REMOTE_BASE = re.compile(
@@ -56,7 +56,7 @@ class Kustomization:
         self._value = value
         self.namespace = str(value["namespace"]) if value.get("namespace") else None
         self.is_component = value.get("kind") == "Component"
-        self.parts = {os.path.realpath(file)}
+        self.parts = {link_rule.find_real_path(file)}
         self.patches: set[PatchTarget] = set()
         """The targets of the patches that may change resources."""
         self.flags: set[str] = set()
@@ -125,8 +125,9 @@ class Kustomization:
 class Kustomizations:
     """The kustomizations among the files of an input. ``incomplete`` has the roots with resources outside of it."""
 
-    def __init__(self, files: Iterable[str] = (), link_rule: LinkRule = NOTHING_NAMED) -> None:
-        self._link_rule = link_rule
+    def __init__(self, files: Iterable[str] = (), link_rule: LinkRule | None = None) -> None:
+        self._link_rule = link_rule or LinkRule()
+        self._resolve = self._link_rule.find_real_path
         self._loaded: dict[str, Kustomization | None] = {}
         self._owners: dict[str, str | None] = {}
         self._parts: dict[str, dict[str, str]] = {}
@@ -144,11 +145,11 @@ class Kustomizations:
         for entry in loaded.values():
             included.update(entry.resources, entry.components)
         for folder in loaded:
-            if os.path.realpath(folder) not in included:
+            if self._resolve(folder) not in included:
                 self._add_root(folder)
         # What remains includes itself.
         for folder in loaded:
-            if os.path.realpath(folder) not in self._roots:
+            if self._resolve(folder) not in self._roots:
                 self._add_root(folder)
 
     def _load(self, folder: str) -> Kustomization | None:
@@ -163,7 +164,7 @@ class Kustomizations:
             if os.path.basename(file) not in NAMES:
                 continue
             folder = os.path.dirname(os.path.normpath(file)) or "."
-            if entry := self._load(os.path.realpath(folder)):
+            if entry := self._load(self._resolve(folder)):
                 loaded[folder] = entry
         return loaded
 
@@ -186,15 +187,15 @@ class Kustomizations:
 
     def list_roots(self, folder: str) -> list[str]:
         """Return the outermost kustomizations that include the one in a directory, or else that one."""
-        if os.path.realpath(folder) not in self._roots:
+        if self._resolve(folder) not in self._roots:
             self._add_root(folder)
-        return list(self._roots[os.path.realpath(folder)])
+        return list(self._roots[self._resolve(folder)])
 
     def list_included(self) -> list[str]:
         """Return the kustomizations of the input that another one includes, except components."""
-        roots = set(map(os.path.realpath, self.roots))
+        roots = set(map(self._resolve, self.roots))
         return [
-            folder for folder in self._listed if os.path.realpath(folder) not in roots and not self.is_component(folder)
+            folder for folder in self._listed if self._resolve(folder) not in roots and not self.is_component(folder)
         ]
 
     def is_deployable(self, folder: str) -> bool:
@@ -202,7 +203,7 @@ class Kustomizations:
 
         Of ``all`` -> ``prod`` -> ``base``, where ``base`` only lists manifests, ``all`` and ``prod`` may be deployed.
         """
-        entry = self._load(os.path.realpath(folder))
+        entry = self._load(self._resolve(folder))
         if folder in self.roots or entry is None:
             return folder in self.roots
         return bool(entry.namespace or entry.patches or entry.components) or any(map(os.path.isdir, entry.resources))
@@ -218,7 +219,7 @@ class Kustomizations:
 
     def is_component(self, folder: str) -> bool:
         """Return whether a directory has a Component, which cannot be built alone."""
-        entry = self._load(os.path.realpath(folder))
+        entry = self._load(self._resolve(folder))
         return entry is not None and entry.is_component
 
     def replace_roots(self, roots: Collection[str], outputs: Mapping[str, str]) -> None:
@@ -231,14 +232,14 @@ class Kustomizations:
         """Return the directory of the kustomization that a file is a part of, even if that is not in the input."""
         if file not in self._owners:
             parts = self._list_parts(os.path.abspath(os.path.dirname(file)))
-            folder = parts.get(os.path.realpath(file)) if parts else None
+            folder = parts.get(self._resolve(file)) if parts else None
             self._owners[file] = folder if folder is None or os.path.isabs(file) else os.path.relpath(folder)
         return self._owners[file]
 
     def _list_parts(self, folder: str) -> dict[str, str]:
         if folder not in self._parts:
             parent = os.path.dirname(folder)
-            entry = self._load(os.path.realpath(folder))
+            entry = self._load(self._resolve(folder))
             inherited = {} if parent == folder else self._list_parts(parent)
             local_parts = dict.fromkeys(entry.parts, folder) if entry else {}
             self._parts[folder] = inherited | local_parts
@@ -265,7 +266,7 @@ class Kustomizations:
     def _visit_root(self, root: str) -> list[tuple[str, Inclusion]]:
         """Record the kustomizations that a root includes, and return the other paths that it includes."""
         leaves: list[tuple[str, Inclusion]] = []
-        pending = [(os.path.realpath(root), Inclusion(root))]
+        pending = [(self._resolve(root), Inclusion(root))]
         visited = set()
         while pending:
             state = pending.pop()

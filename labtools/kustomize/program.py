@@ -25,7 +25,7 @@ from labtools.external import programs
 from labtools.external.programs import Access, Fault, ToolFailure, ToolResult
 from labtools.kustomize.kustomizations import NAMES, find_file_name
 from labtools.kustomize.references import References
-from labtools.links import NOTHING_NAMED, LinkRule
+from labtools.links import LinkRule
 from labtools.unjudged.gaps import KUSTOMIZATION, Gap, Unjudged
 lazy from labtools.helm.dependencies import ChartDownloader
 lazy from labtools.kustomize import mirror
@@ -54,7 +54,7 @@ class KustomizeBuild:
     failure: Unjudged | None = None
 
     @classmethod
-    def plan(cls, folder: str, link_rule: LinkRule = NOTHING_NAMED) -> KustomizeBuild:
+    def plan(cls, folder: str, link_rule: LinkRule | None = None) -> KustomizeBuild:
         """Return a kustomization that is not built yet. One with a link that leaves the input has already failed."""
         references = References(folder, link_rule)
         link = references.leaving_link

@@ -18,7 +18,7 @@ from lab.manifest.workloads import Object, get_mapping, list_mappings
 from lab.manifest.yaml_values import read_values
 from labtools.external.redaction import hide_credentials
 from labtools.kustomize.kustomizations import NAMES, REMOTE_BASE
-from labtools.links import NOTHING_NAMED, LinkRule
+from labtools.links import LinkRule
 
 _URL = re.compile(r"\s*https?:", re.IGNORECASE)
 _BASE_KEYS = ("resources", "bases", "components")
@@ -55,8 +55,8 @@ class References:
     are kustomizations, patches and settings. ``obstacles`` say why a build might use the network.
     """
 
-    def __init__(self, root: str, link_rule: LinkRule = NOTHING_NAMED) -> None:
-        self.link_rule = link_rule
+    def __init__(self, root: str, link_rule: LinkRule | None = None) -> None:
+        self.link_rule = link_rule or LinkRule()
         self.files: set[str] = set()
         self.folders: set[str] = set()
         self.resources: set[str] = set()
@@ -70,7 +70,7 @@ class References:
         """The target of each path that leads through a symbolic link."""
         self.leaving_link: str | None = None
         """One of those that leads out of the input, or a path in ``.git``. Nothing is read through it."""
-        self._pending = [(os.path.realpath(root), False)]
+        self._pending = [(self.link_rule.find_real_path(root), False)]
         visited = set()
         while self._pending:
             state = self._pending.pop()
@@ -144,7 +144,7 @@ class References:
         if link := self.link_rule.find_leaving_link(path) or self.link_rule.find_git_path(path):
             self.leaving_link = link
             return ""
-        target = os.path.realpath(path)
+        target = self.link_rule.find_real_path(path)
         if target != path:
             self.links[path] = target
         return target

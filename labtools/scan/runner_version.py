@@ -11,7 +11,7 @@ from lab.core.texts import UnreadableText
 from lab.manifest.workloads import list_mappings
 from lab.manifest.yaml_values import load_limited
 from labtools.fragments import walk_mappings
-from labtools.links import NOTHING_NAMED
+from labtools.links import LinkRule
 
 _IMAGE = re.compile(r"gitlab-runner:(?:[^\s\"']*?v)?(\d+\.\d+\.\d+)", re.ASCII)
 """Without a `v`, a version must start the tag: in `alpine3.21.0` it is not the runner's."""
@@ -57,7 +57,7 @@ def read_chart_versions(file: str) -> set[str]:
     """Infer the version from a sibling ``Chart.yaml``: the runner's chart, or one that depends on it."""
     path = os.path.join(os.path.dirname(file), "Chart.yaml")
     try:
-        chart = load_limited(NOTHING_NAMED.read_text(path))
+        chart = load_limited(LinkRule().read_text(path))
     except UnreadableText, yaml.YAMLError, ValueError:
         return set()
     return set(_search_charts(chart))
