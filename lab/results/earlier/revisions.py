@@ -4,16 +4,18 @@ Until release 0.20, a change in how the lab measures raised its *revision*, whic
 now frozen, and such a change raises the ``version`` of a stage. So nothing is ever added to this module.
 """
 
-from lab.core.model import Stamp, sha256_text
+from lab.core.model import JSON, Stamp, sha256_text
 from lab.experiment.cases import HELPERS
 from lab.experiment.model import Experiment
 from lab.experiment.templates import TEMPLATES
+from lab.results import recorded
 from lab.results.store import FROZEN_REVISION, REVISION, SOURCES, Attempt
 from lab.stages.common.admissions.records import ADMISSION_PREFIX
 
 _ARTICLE_STAGES = ("class", "kernel", "quota", "cpu", "eviction", "eviction-priority")
 _FIRST_WITH_SAME_ARTICLE_STAGES = 12
 """Since this revision, those stages have measured pods from templates as they do today."""
+_COMPARED_PODS = "stages/cpu.compare"
 _FIRST_REVISION_BY_KEY = {"neighbour's busy": 10, "namespaces": 15, "namespace": 16, "workloads": 16}
 _SOURCES_BY_RUN = {"20261221T063500Z-4796": "e5b736f7d3b25d238431d9dbb8fc22d23ef38f2a921f98df1510c44f5ee5582f"}
 """Release 0.2.0 shipped this run without the hash of its ``manifests/``, which are rendered differently today."""
@@ -31,6 +33,14 @@ def find_revision(attempt: Attempt) -> int:
 def find_sources(attempt: Attempt) -> str:
     """Return the hash that ``manifests/`` had for an attempt, or an empty string if it is unknown."""
     return str(attempt.extra.get(SOURCES) or _SOURCES_BY_RUN.get(attempt.run_id, ""))
+
+
+def find_unstamped_settings(attempt: Attempt) -> JSON:
+    """Return the pods that an early attempt of the ``cpu`` stage compared, which only its raw output names."""
+    if attempt.stage != "cpu" or _COMPARED_PODS in attempt.stamp.inputs:
+        return {}
+    pods = recorded.read_json(attempt, "raw/plan.json").get("compare")
+    return {_COMPARED_PODS: pods} if pods else {}
 
 
 def is_of_other_revision(attempt: Attempt) -> bool:
