@@ -222,6 +222,3 @@ def test_every_name_that_an_error_offers_selects_its_own_cell(lab, experiment, f
     offered = error.partition("available: ")[2].partition(". Specify")[0].split(", ")
     selected = [json.loads(lab("diff", name, name, "--json"))["a"] for name in offered]
     assert sorted(selected) == ["v1.37.0", f"v1.37.0+k3s1 {OTHER_GATE} {GATE}", "v1.37.1", "v1.37.1+k3s1"]
-
-
-@pytest.mark.matrix
