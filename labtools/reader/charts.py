@@ -2,7 +2,7 @@
 
 import functools
 import os
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
@@ -138,7 +138,7 @@ class ChartFinder:
                 is_parent=folder in parents,
             )
             found.inputs.append(entry)
-        found.inputs = _rate_guesses(found.inputs)
+        found.inputs = _rate_guesses(found.inputs, values_finder.reserved)
         self._account_for_values(found)
         used = dict.fromkeys(variant.name for entry in found.inputs for variant in entry.variants[1:])
         found.reserved_values = [file for file in used if os.path.realpath(file) in values_finder.reserved]
@@ -241,8 +241,8 @@ class ChartFinder:
         return variants
 
 
-def _rate_guesses(inputs: Sequence[ChartInput]) -> list[ChartInput]:
-    """Return the charts with the fit of each guess.
+def _rate_guesses(inputs: Sequence[ChartInput], reserved: Collection[str]) -> list[ChartInput]:
+    """Return the charts with the fit of each guess. A file that is ``reserved`` for a chart stays likely for it.
 
     Of equal objects, the first is shown. So the defaults are followed by the deployed values, the most certain first.
     """
@@ -255,7 +255,7 @@ def _rate_guesses(inputs: Sequence[ChartInput]) -> list[ChartInput]:
     for entry in inputs:
         first, *others = entry.variants
         for index, variant in enumerate(others):
-            if variant.fit is not Fit.CERTAIN:
+            if variant.fit is not Fit.CERTAIN and os.path.realpath(variant.files[0].path) not in reserved:
                 others[index] = replace(variant, fit=rate(variant.files[0])[entry.folder])
         others.sort(key=lambda variant: (variant.role is Role.BASE, variant.fit.value))
         rated.append(replace(entry, variants=[first, *others]))

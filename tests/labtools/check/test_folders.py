@@ -403,29 +403,29 @@ CASES = {
         OFFICE | {"app/ci/a.yaml": "office: 192.0.2.0/24"}, 1, "office is required", f". {BOTH} --strict"
     ),
     "values that no chart can decode": Case(
-        SWITCHES | {"values-a.yaml": "fixed: maybe"},
+        SWITCHES | {"values-eu.yaml": "fixed: maybe"},
         0,
         "1 values file not judged. Passed: 2 of 2 objects compared; 1 part",
     ),
     "values that no chart can decode, on one version": Case(
-        SWITCHES | {"values-a.yaml": "fixed: maybe"}, 0, "Gaps: 1 values file not judged.", f". {ONE}"
+        SWITCHES | {"values-eu.yaml": "fixed: maybe"}, 0, "Gaps: 1 values file not judged.", f". {ONE}"
     ),
-    "broken values beside two charts": Case(SWITCHES | {"values-a.yaml": "fixed: ["}, 1, "Failed: 1 part of"),
+    "broken values beside two charts": Case(SWITCHES | {"values-eu.yaml": "fixed: ["}, 1, "Failed: 1 part of"),
     "a chart that is malformed with any values": Case(
-        SWITCHES | {"a/values.yaml": "fixed: never", "values-a.yaml": "fixed: maybe"}, 1, "never validated"
+        SWITCHES | {"a/values.yaml": "fixed: never", "values-eu.yaml": "fixed: maybe"}, 1, "never validated"
     ),
     "shared values that fail in the section of one chart": Case(
-        SWITCHES | OFFICE | {"values-a.yaml": "fixed: maybe\noffice: 192.0.2.0/24"}, 0, "values-a.yaml: ConfigMap"
+        SWITCHES | OFFICE | {"values-eu.yaml": "fixed: maybe\noffice: 192.0.2.0/24"}, 0, "values-eu.yaml: ConfigMap"
     ),
     "shared values that fail for the chart that knows fewer": Case(
         SWITCHES
         | write_chart("b", a=SETTINGS)
-        | {"b/values.yaml": "fixed: a\nzone: a", "values-a.yaml": "fixed: b\nzone: b"},
+        | {"b/values.yaml": "fixed: a\nzone: a", "values-eu.yaml": "fixed: b\nzone: b"},
         0,
-        "values-a.yaml: ConfigMap",
+        "values-eu.yaml: ConfigMap",
     ),
     "two values files with one mistake": Case(
-        SWITCHES | dict.fromkeys(["values-a.yaml", "values-b.yaml"], "fixed: maybe"), 0, "2 values files not judged"
+        SWITCHES | dict.fromkeys(["values-eu.yaml", "values-us.yaml"], "fixed: maybe"), 0, "2 values files not judged"
     ),
     "defaults that only unlikely values complete": Case(
         OFFICE | {"values-a.yaml": "office: 192.0.2.0/24\nzone: a"}, 0, "office is required"

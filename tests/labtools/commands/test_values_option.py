@@ -87,6 +87,12 @@ def test_a_file_with_the_name_of_a_chart_is_only_for_the_longest_name():
     assert list_variants("worker") == {"worker": shared}
 
 
+def test_a_file_with_the_name_of_a_chart_is_no_gap_although_most_keys_are_unknown():
+    write_charts("web", "worker")
+    write({"values-web.yaml": "name: a\nzone: a\nrack: b"})
+    assert keep_input(".", renders=True).parts == []
+
+
 def test_a_file_without_a_key_of_its_namesake_is_for_the_others():
     write_charts("worker")
     write(chart("web", web=pod()) | {"values-web.yaml": "name: a"})
