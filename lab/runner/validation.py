@@ -210,7 +210,7 @@ def list_warnings(plan: Plan, lab: Lab) -> list[str]:
     warnings += _explain_rankings(plan, lab)
     if lab.provider.name == "local":
         warnings += foreseen.list_size_warnings(plan.stages, lab.experiment, lab.kubelet_settings)
-    if by_name["steps"] in plan.stages:
+    if any(stage.name == "steps" for stage in plan.stages):
         warnings += foreseen.list_wait_warnings(lab.experiment)
     for stage in plan.stages:
         warnings += ignored_settings.list_substitutions(stage, lab.experiment)
