@@ -5,7 +5,7 @@ its own Git work tree, or into a path on the command line. It may never lead int
 """
 
 import os
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple
@@ -43,12 +43,7 @@ class LinkRule:
         """Return a link that leaves the input from anywhere in a directory, following the other links as helm does."""
         if link := self.find_leaving_link(folder):
             return link
-        visited = set()
-        for directory, folders, files in os.walk(folder, followlinks=True):
-            if os.path.realpath(directory) in visited:
-                folders.clear()
-                continue
-            visited.add(os.path.realpath(directory))
+        for directory, folders, files in self.walk(folder):
             for name in sorted([*folders, *files]):
                 path = os.path.join(directory, name)
                 is_suspect = os.path.islink(path) or is_git(name)
@@ -56,6 +51,17 @@ class LinkRule:
                     return link
             folders[:] = [name for name in folders if not (is_git(name) or is_ignored(os.path.join(directory, name)))]
         return None
+
+    def walk(self, folder: str) -> Iterator[tuple[str, list[str], list[str]]]:
+        """Yield what ``os.walk`` does, also behind the links that stay in the input. Each directory comes once."""
+        visited = set()
+        for directory, folders, files in os.walk(folder, followlinks=True):
+            target = self.find_real_path(directory)
+            if target in visited or self.find_leaving_link(directory):
+                folders.clear()
+                continue
+            visited.add(target)
+            yield directory, folders, files
 
     def find_git_path(self, path: str) -> str | None:
         """Return the name of a path that leads into ``.git`` without any link, unless the command line names it."""

@@ -118,7 +118,8 @@ class ChartFinder:
             role = Role.BASE if os.path.realpath(folder) in included else Role.DEPLOYED
             variants = [Variant(files=() if is_subchart else tuple(self.values), role=role)]
             deployed_with = self.listing.charts.find(folder) if is_subchart else folder
-            paths = self._select_values(values_finder.list_files(folder, chart))
+            links = self.listing.folder_links.get(Path(folder).resolve(), ())
+            paths = self._select_values(values_finder.list_files(folder, chart, links))
             found.other_values[folder] = paths
             if deployed_with in overridden:
                 self._add_unused_values(paths, found)

@@ -45,6 +45,8 @@ class Listing:
         self.charts = Charts(self.link_rule)
         self.files: dict[object, ListedFile] = {}
         self.unentered: list[str] = []
+        self.folder_links: dict[Path, list[str]] = {}
+        """The links that the walk has met, by the real path of their directory."""
         self.unreadable: dict[Unjudged, None] = {}
         self._streams: dict[str, str] = {}
         self._roots = {Path(os.path.realpath(path)) for path in paths if path != "-"}
@@ -58,7 +60,9 @@ class Listing:
         # The links come last, so that a directory of the input keeps its own name.
         while linked:
             path = linked.popleft()
-            if (target := Path(os.path.realpath(path))) not in self._roots:
+            target = Path(os.path.realpath(path))
+            self.folder_links.setdefault(target, []).append(path)
+            if target not in self._roots:
                 self._roots.add(target)
                 linked += self._walk(path)
 

@@ -64,15 +64,18 @@ class ValuesFinder:
         self.reserved: set[str] = set()
         """The real paths of the files that other charts do not get because of their names."""
 
-    def list_files(self, folder: str, chart: Chart) -> list[str]:
-        """Return the values files in a chart and beside it, without its defaults."""
-        paths = [*_list_inside(folder, chart), *self._list_beside(folder, chart)]
+    def list_files(self, folder: str, chart: Chart, links: Sequence[str] = ()) -> list[str]:
+        """Return the values files in a chart, beside it and beside the ``links`` to it, without its defaults."""
+        target = os.path.realpath(folder) if Path(folder).is_symlink() else folder
+        paths = _list_inside(folder, chart)
+        for name in dict.fromkeys([folder, *links, target]):
+            known = set(map(identify_file, paths))
+            paths += [path for path in self._list_beside(name, chart) if identify_file(path) not in known]
         defaults = {identify_file(os.path.join(folder, name)) for name in DEFAULT_FILES}
         return [os.path.normpath(path) for path in paths if identify_file(path) not in defaults]
 
     def _list_beside(self, folder: str, chart: Chart) -> list[str]:
         """Return the values files in the directory above a chart, and in ``values`` there."""
-        folder = os.path.realpath(folder) if Path(folder).is_symlink() else folder
         parent = os.path.normpath(os.path.join(folder, os.pardir))
         if parent not in self._beside:
             self._beside[parent] = self._assign_files(Path(parent))
@@ -122,7 +125,7 @@ def _is_values_beside(path: str, chart: Chart) -> bool:
 def _list_inside(folder: str, chart: Chart) -> list[str]:
     """Return the values files at any depth of a chart, except in the charts that it contains."""
     paths = []
-    for directory, folders, names in os.walk(folder):
+    for directory, folders, names in chart.link_rule.walk(folder):
         plain_folders = [name for name in folders if not Path(directory, name, CHART_FILE).exists()]
         folders[:] = sorted(name for name in plain_folders if not is_tool_directory(os.path.join(directory, name)))
         files = [os.path.join(directory, name) for name in sorted(names) if not name.startswith((".#", "._"))]

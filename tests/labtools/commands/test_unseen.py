@@ -19,6 +19,7 @@ pytestmark = [needs_helm, needs_kubectl]
 CLEAN = AFFECTED.replace(EMPTY_BLOCK, "")
 NEEDS_TAG = CLEAN + '  hostname: {{ required "no tag" .Values.tag }}\n'
 MAY_FAIL = CLEAN + '{{ if .Values.fails }}{{ fail "refused" }}{{ end }}\n'
+TAKES_FIELDS = CLEAN + "{{ with .Values.pod }}{{ toYaml . | nindent 2 }}{{ end }}\n"
 REMOTE_DEPENDENCY = "dependencies: [{name: db, version: 1.0.0, repository: 'https://charts.test'}]\n"
 
 
@@ -75,6 +76,26 @@ def test_a_linked_chart_has_the_dependencies_beside_its_target():
     link("prod/shop", "charts/shop")
 
     assert run("scan prod --render")[0] == 1
+
+
+@pytest.mark.parametrize(
+    ("name", "target", "argument"),
+    [
+        ("prod/shop", "charts/shop", "."),
+        ("prod/shop", "charts/shop", "prod"),
+        ("prod/shop", "charts/shop", "prod/shop"),
+        ("charts/shop/envs", "prod", "."),
+        ("charts/shop/envs", "prod", "charts/shop"),
+    ],
+)
+def test_a_link_to_a_folder_brings_a_chart_and_its_values_together(name, target, argument):
+    write({".git/HEAD": "", **chart("charts/shop", web=TAKES_FIELDS)})
+    write({"charts/shop/values.yaml": "pod: {}", "prod/values-prod.yaml": "pod: {resources: {}}"})
+    link(name, target)
+
+    code, output = run(f"scan {argument} --render --details")
+
+    assert (code, "values-prod.yaml" in output) == (1, True)
 
 
 def test_a_refused_link_to_a_folder_is_only_named():
