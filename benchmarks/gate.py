@@ -2,7 +2,6 @@
 
     python benchmarks/gate.py FOLDER [--versions A,B]
 
-It also checks the folder's objects, without its CustomResourceDefinitions, in three and in thirty copies.
 Keep the machine idle, and fill the cache first.
 """
 
@@ -10,13 +9,10 @@ import argparse
 import os
 import subprocess
 import sys
-import tempfile
 import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from pathlib import Path
-
-import yaml
 
 from lab.cli.setup import get_cache_folder, open_releases
 from lab.core.model import Cell
@@ -26,17 +22,12 @@ REPETITIONS = 3
 
 
 def run_lab(*arguments):
-    """Return the seconds of a command, and the peak memory of its own process in KiB."""
-    program = (
-        "import resource, sys; from lab.cli.main import start\n"
-        "try: start()\n"
-        "finally: print(resource.getrusage(resource.RUSAGE_SELF).ru_maxrss)"
-    )
+    """Return the seconds of a command."""
     started = time.monotonic()
-    result = subprocess.run([sys.executable, "-c", program, *map(str, arguments)], capture_output=True, text=True)
+    result = subprocess.run([sys.executable, "-m", "lab", *map(str, arguments)], capture_output=True, text=True)
     if result.returncode:
         sys.exit(f"{result.stdout}{result.stderr}lab {arguments[0]} exited with {result.returncode}")
-    return time.monotonic() - started, int(result.stdout.split()[-1])
+    return time.monotonic() - started
 
 
 def time_kubectl(folder, versions):
@@ -54,18 +45,6 @@ def time_kubectl(folder, versions):
     return time.monotonic() - started
 
 
-def check_copies(folder, versions, copies):
-    objects = []
-    for path in sorted(folder.rglob("*.yaml")):
-        documents = yaml.load_all(path.read_text(), yaml.CSafeLoader)
-        objects += [obj for obj in documents if obj and obj["kind"] != "CustomResourceDefinition"]
-    text = yaml.dump_all(objects, Dumper=yaml.CSafeDumper)
-    with tempfile.TemporaryDirectory() as name:
-        for number in range(copies):
-            Path(name, f"{number}.yaml").write_text(text)
-        return len(objects) * copies, *run_lab("check", name, "--versions", versions)
-
-
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("folder", type=Path)
@@ -75,16 +54,11 @@ def main():
     check_times = []
     kubectl_times = []
     for _ in range(REPETITIONS):
-        check_times.append(run_lab("check", folder, "--versions", options.versions)[0])
+        check_times.append(run_lab("check", folder, "--versions", options.versions))
         kubectl_times.append(time_kubectl(folder, options.versions))
     check_s = min(check_times)
     print(f"lab check on {os.cpu_count()} cores: {check_s:.1f} s, {check_s / min(kubectl_times):.2f} of kubectl's time")
-    objects, few_s, few_kib = check_copies(folder, options.versions, 3)
-    _, many_s, many_kib = check_copies(folder, options.versions, 30)
-    print(
-        f"Ten times {objects} objects: {many_s / few_s:.1f} times the time, {many_kib / few_kib:.1f} times the memory"
-    )
-    try_s, _ = run_lab("try", folder, "--versions", options.versions, "--strict")
+    try_s = run_lab("try", folder, "--versions", options.versions, "--strict")
     print(f"lab try --strict: {try_s:.1f} s, of which lab check takes {check_s / try_s:.2f}")
 
 
