@@ -65,7 +65,8 @@ class RenderedInput:
         self.builds = [source for source in renderable.builds if not source.is_replaced]
         self.units += _list_overlays(self.builds)
         labelled = [_label(history) for job, history in histories if not job.chart.is_subchart]
-        self.gaps = list(map(_excuse_values, chart_gaps.list_gaps(labelled)))
+        passed = Variant(files=tuple(reader.selection.values))
+        self.gaps = [_excuse_values(gap, passed) for gap in chart_gaps.list_gaps(labelled)]
         self.charts = {unit.root: unit.chart for unit in self.units if unit.chart}
         self._by_chart = {os.path.realpath(unit.root): unit for unit in self.units if unit.chart}
         self._by_output = {file: unit for unit in self.units for file in unit.outputs}
@@ -132,8 +133,10 @@ def _label(history: ByMinors) -> chart_gaps.History:
     return {helm.format_minors(minors): history[minors] for minors in sorted(history)}
 
 
-def _excuse_values(gap: Unjudged) -> Unjudged:
-    """A values file that helm cannot parse is a failed rendering, and no unreadable manifest."""
+def _excuse_values(gap: Unjudged, passed: Variant) -> Unjudged:
+    """A values file that helm cannot parse is a failed rendering. One that is ``passed`` with ``-f`` stays an error."""
+    if gap.gap is Gap.UNREADABLE and gap.file == passed.name:
+        return replace(gap, chart="")
     return replace(gap, gap=Gap.VALUES_FAILED) if gap.chart and gap.gap is Gap.UNREADABLE else gap
 
 

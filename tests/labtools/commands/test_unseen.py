@@ -152,6 +152,17 @@ def test_helm_closes_the_gap_of_one_chart_and_leaves_the_values_of_the_others():
     assert run("scan in/blog --render --helm in/blog -f in/blog/values-prod.yaml -f fine.yaml")[0] == 0
 
 
+@pytest.mark.parametrize("command", ["scan in", "scan in --templates", "why in"])
+@pytest.mark.parametrize("values", ["broken.yaml", "envs"])
+def test_passed_values_that_helm_cannot_read_are_one_error(command, values):
+    write({**SHOP, **chart("in/blog", web=CLEAN), "in/fine.yaml": CLEAN})
+    write({"broken.yaml": "fails: [", "envs/prod.yaml": "fails: false"})
+
+    code, output = run(f"{command} -f {values}")
+
+    assert (code, output.count(f"error: {values}: "), "--exclude" in output) == (2, 1, False)
+
+
 COMPLETED = chart("shop", web=NEEDS_TAG) | {"shop/values-prod.yaml": "tag: a"}
 SEEN = {
     "empty chart": chart("shop", web="{{ if .Values.on }}kind: Service{{ end }}"),
