@@ -24,8 +24,11 @@ def list_additions(written: Written, moments: Sequence[Moment]) -> Iterator[Addi
         before = moment.state.pods
         if all(pod.is_preempted for pod in candidates.values()):
             continue
+        # The scheduler spares the pods that outrank every victim, with or without a budget.
+        highest = max(_get_priority(pod) for pod in candidates.values() if pod.is_preempted)
+        at_risk = {name: pod for name, pod in candidates.items() if _get_priority(pod) <= highest}
         for budget in written.budgets:
-            selected = [name for name, pod in candidates.items() if _selects(budget, name, pod, written)]
+            selected = [name for name, pod in at_risk.items() if _selects(budget, name, pod, written)]
             if selected and budget.exists_at(moment.name):
                 action = f"runs no controller for the PodDisruptionBudget {budget.name}"
                 choice = Decision(values=frozenset({"step.preempted"}), action=action, remedy=KEEP_A_CLUSTER)

@@ -286,7 +286,8 @@ def test_the_claims_of_a_deleted_stateful_set_still_count(doubt, policy, is_deci
 
 
 @pytest.mark.parametrize(
-    ("selected", "priority", "is_decided"), [("web", 1, True), ("urgent", 1, False), ("web", 9, False)]
+    ("selected", "priority", "is_decided"),
+    [("web", 1, True), ("web", 2, True), ("shop", 3, True), ("web", 3, False), ("urgent", 1, False), ("web", 9, False)],
 )
 def test_a_budget_decides_a_preemption_only_among_several_victims(doubt, selected, priority, is_decided):
     priorities = {"web": priority, "shop": 2, "urgent": 9}
