@@ -186,7 +186,7 @@ def test_an_unreadable_file_does_not_affect_the_rest_of_a_folder(tmp_path, capsy
     output = capsys.readouterr()
     assert "BestEffort, because" in output.out
     assert [f"{name}.yaml" in output.err for name in "abcd"] == [False, True, True, False]
-    assert "1 template: render" in output.out
+    assert "a.yaml): the file is a template. Use: COMMAND | lab why -" in " ".join(output.out.split())
     assert "Skipped: 1 unparsable file." in output.out
 
 
