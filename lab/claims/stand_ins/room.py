@@ -153,13 +153,15 @@ def check_replacements(
 ) -> Iterator[Addition]:
     """Yield the pods whose room a replacement would take. ``lost`` has the moment at which each would be created."""
     replacements = [_Pod(name, since.state.pods[name].spec, since.number) for name, since in lost.items()]
+    # A pod that has only left the selector keeps its room.
+    leaving = {name for name, pod in moment.state.pods.items() if name in lost and (pod.is_stopping or pod.is_failing)}
     if moment.state.allocatable:
-        others = _demand_node([pod for pod in _list_placed(moment) if pod.name not in lost], written)
+        others = _demand_node([pod for pod in _list_placed(moment) if pod.name not in leaving], written)
         displaced = _find_displaced(others, _demand_node(replacements, written), _read_free(moment.state))
         yield moment.doubt(replace(decision, values=_PLACEMENT), displaced)
     for quota in written.quotas:
         if quota.exists_at(moment.name):
-            others = _demand_quota([pod for pod in _list_active(moment) if pod.name not in lost], written, quota)
+            others = _demand_quota([pod for pod in _list_active(moment) if pod.name not in leaving], written, quota)
             hard = parse_resource_list(quota.spec, "hard")
             displaced = _find_displaced(others, _demand_quota(replacements, written, quota), hard)
             yield from moment.doubt_admission(decision, displaced)
@@ -167,6 +169,8 @@ def check_replacements(
 
 def _find_displaced(others: Sequence[Demand], replacements: Sequence[Demand], capacity: Usage) -> list[str]:
     """A replacement that does not fit beside the pods of earlier turns has to wait, and takes no room."""
+    counted = {demand.name for demand in others}
+    replacements = [replace(demand, replicas=1) if demand.name in counted else demand for demand in replacements]
     demands = select_admitted([*replacements, *others], capacity)
     fitting = [demand for demand in replacements if demand in demands]
     crowded = find_crowded([*fitting, *others], capacity) if fitting else []

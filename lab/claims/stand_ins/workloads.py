@@ -107,9 +107,8 @@ def _find_rule(name: str, workload: WrittenPod, moment: Moment) -> Rule | None:
 def _decide(name: str, rule: Rule, moment: Moment, *, is_first: bool) -> Addition:
     """How a pod has ended stays a fact, unless a controller would have stopped it sooner."""
     pod = moment.state.pods.get(name, PodState())
-    if rule.action is Action.CLEAN_UP:
-        decided = values.EXISTENCE
-    elif rule.action is Action.REPLACE:
+    follows_end = rule.action in (Action.REPLACE, Action.CLEAN_UP)
+    if follows_end:
         decided = _AT_REPLACEMENT if is_first else _AFTER_REPLACEMENT
     else:
         # The kill that uses up a Job's restarts has happened in a cluster too.
@@ -119,7 +118,7 @@ def _decide(name: str, rule: Rule, moment: Moment, *, is_first: bool) -> Additio
     if name in (get_mapping(moment.step, action).get("pod") for action in ("exec", "patch", "resize")) and not is_first:
         decided |= values.ANSWER
     addition = moment.doubt(Decision(values=decided, action=rule.text, remedy=KEEP_A_CLUSTER), [name])
-    return replace(addition, spared_item=FAILED) if rule.action is Action.REPLACE else addition
+    return replace(addition, spared_item=FAILED) if follows_end else addition
 
 
 def _doubt_refusals(name: str, rule: Rule, written: Written, moment: Moment) -> Addition:

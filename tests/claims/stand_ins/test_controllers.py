@@ -200,6 +200,20 @@ def test_a_pod_that_loses_its_label_is_replaced(doubt):
     assert not doubt("'web' in steps.b.pods", [build_deployment("web")], cases)
 
 
+@pytest.mark.parametrize(("replicas", "pods", "is_decided"), [(1, 2, True), (1, 3, False), (2, 3, True), (2, 4, False)])
+def test_a_pod_that_loses_its_label_takes_room_beside_its_replacement(doubt, replicas, pods, is_decided):
+    cases = format_steps('apply = "web"', 'patch = { pod = "web", body = {} }', 'apply = "late"')
+    objects = [build_deployment("web", replicas), build_deployment("late"), build_quota({"pods": str(pods)})]
+    assert bool(doubt("steps.c.answer", objects, cases, {"b.web": {"labels": {}}})) == is_decided
+
+
+@pytest.mark.parametrize(("step", "is_decided"), [("b", False), ("c", True)])
+def test_a_job_that_was_cleaned_up_has_no_phase_in_later_steps(doubt, step, is_decided):
+    job = build_job(ttlSecondsAfterFinished=0)
+    reason = doubt(f"steps.{step}.pods.web.phase == 'Succeeded'", [job], pods={"b.web": SUCCEEDED})
+    assert ("after its end" in reason) == is_decided
+
+
 @pytest.mark.parametrize(("cpu", "is_decided"), [("500m", False), ("1200m", True)])
 def test_a_replacement_decides_only_a_pod_that_would_not_fit_beside_it(doubt, cpu, is_decided):
     objects = [build_deployment("web", cpu="1200m"), build_deployment("late", cpu=cpu)]
