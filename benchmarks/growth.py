@@ -3,7 +3,7 @@
     python benchmarks/growth.py [--against OTHER_LAB] [scan why check try]
 
 Each service has a manifest, an overlay with its base, and a chart with a values file beside it. The table has the least
-CPU time of a few runs, including helm, kubectl, the API servers and the node. `--against` names the `lab` of another
+CPU time of a few runs, including the processes that a command waits for. `--against` names the `lab` of another
 installation, which runs in turn with this one. Keep the machine idle, and fill the cache first.
 """
 
