@@ -57,7 +57,8 @@ def give_to_nobody(folder: Path) -> dict[str, object]:
 
 def test_the_job_fails_for_a_removed_api_version_and_names_its_successor(project: Path, tmp_path: Path) -> None:
     user = give_to_nobody(project)
-    tools = install_packages(project / "tools", "uv")
+    # In a real job, uv downloads this Python itself.
+    tools = install_packages(project / "tools", "uv", "python=3.15")
     env = {name: value for name, value in os.environ.items() if not name.startswith(("LAB_", "XDG_"))}
     env |= {
         "HOME": str(project),
