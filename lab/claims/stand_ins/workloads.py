@@ -82,9 +82,10 @@ def _list_retries(workloads: Collection[str], written: Written, moments: Sequenc
         refused = {name for name in refusal.arrivals if name in workloads and name not in refusal.state.pods}
         has_changed = False
         for later in moments[refusal.number + 1 :]:
-            named = {*to_tuple(later.step.get("apply")), *to_tuple(later.step.get("delete"))}
+            step = {} if later.state.has_no_effect else later.step
+            named = {*to_tuple(step.get("apply")), *to_tuple(step.get("delete"))}
             refused -= named
-            has_changed |= bool(named - written.pods.keys()) or "object" in get_mapping(later.step, "patch")
+            has_changed |= bool(named - written.pods.keys()) or "object" in get_mapping(step, "patch")
             has_changed |= any(name not in later.state.pods or later.state.pods[name].has_ended for name in holders)
             yield later.doubt(_RETRY, sorted(refused) if has_changed else ())
 

@@ -32,6 +32,8 @@ class ClusterState:
     """Whether the API server has refused the request of this step."""
     message: str = ""
     """Its reason for that."""
+    has_no_effect: bool = False
+    """Whether it has refused every object of the step."""
     time_s: float = 0.0
     """The node's clock, an estimate in a plan, or 0 in a stage that does not follow its pods over time."""
     conditions: frozenset[str] = frozenset()

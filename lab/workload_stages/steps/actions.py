@@ -136,7 +136,7 @@ def _delete(ctx: StageContext, names: Sequence[str], *, until_gone: bool) -> Act
     completed = [objects.delete(ctx, name, until_gone=until_gone) for name in others]
     ctx.wait_for_policies(others)
     answer = combine_responses([*refusals.values(), *completed])
-    return replace(answer, is_partial=True) if answer.exit and (pods or static) else answer
+    return replace(answer, is_partial=True, has_no_effect=False) if answer.exit and (pods or static) else answer
 
 
 def _find_protected(ctx: StageContext, pods: Sequence[str]) -> dict[str, Completed]:

@@ -81,7 +81,7 @@ def send_patch(ctx: StageContext, patch: Patch) -> ActionResult:
     else:
         target = str(patch.object)
         result = _patch_object(ctx, patch, target, objects.locate(ctx, target))
-    return ActionResult(exit=result.exit_status, text=join_output(result))
+    return ActionResult(exit=result.exit_status, text=join_output(result), has_no_effect=bool(result.exit_status))
 
 
 def change_pod(ctx: StageContext, name: str, subresource: str | None, send: Callable[..., Completed]) -> Completed:

@@ -22,6 +22,7 @@ from lab.rules.cgroups import WEIGHT
 from lab.rules.quantities import parse_quantity
 from lab.workload_stages.pod_history import container_logs
 from lab.workload_stages.pod_history.timeline import Event, Evidence, File, Kind, Timeline
+from lab.workload_stages.steps.answers import NO_EFFECT
 from lab.workload_stages.steps.changes import CHANGES_FILE, ChangeReader
 from lab.workload_stages.steps.containers import Ending, StepContainer, read_containers
 from lab.workload_stages.steps.pod_events import (
@@ -181,6 +182,8 @@ class StepResult:
     upgrade: Mapping[str, str]
     answer: str | None
     message: str
+    has_no_effect: bool = False
+    """Whether the API server is known to have refused all of the step."""
     command: CommandResult | None
     problem: str
     hangs: str
@@ -293,6 +296,7 @@ def _parse_step(
         upgrade=step.get("upgrade", {}),
         answer=response,
         message="" if answer is None else reader.read(answer["text"]),
+        has_no_effect=answer is not None and NO_EFFECT in answer,
         command=_parse_command(answer, reader) if answer and "exit_code" in answer else None,
         problem=reader.read_error(step_files.get("problem.txt", default_problem).strip()),
         hangs=reader.read_error(step_files.get("hangs.txt", "").strip()),

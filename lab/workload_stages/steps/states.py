@@ -48,6 +48,7 @@ def follow_pods(raw: Raw, tables: Sequence[JSON], results: StepResults) -> State
             has_pressure=has_pressure,
             is_refused=step.answer == "refused",
             message=step.message,
+            has_no_effect=step.has_no_effect,
             time_s=snapshot.time_s,
             conditions=conditions,
             pressure_seen_s=find_pressure_s(log) | dict.fromkeys(conditions & PRESSURE_CONDITIONS, snapshot.time_s),

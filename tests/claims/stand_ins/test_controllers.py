@@ -182,6 +182,21 @@ def test_a_refused_pod_is_submitted_again_once_the_cause_can_have_ended(doubt, m
 
 
 @pytest.mark.parametrize(
+    "action", ['apply = "team"', 'delete = "team"', 'patch = { object = "resourcequota/team", body = {} }']
+)
+@pytest.mark.parametrize("has_no_effect", [True, False])
+def test_a_step_that_is_refused_whole_does_not_end_the_cause_of_a_refusal(doubt, action, has_no_effect):
+    quota = build_object("v1", "ResourceQuota", "team", hard={"pods": "5"})
+    cases = format_steps('apply = "web"', action, WAIT)
+    node = {
+        "a": {"is_refused": True, "message": "violates PodSecurity"},
+        "b": {"is_refused": True, "has_no_effect": has_no_effect},
+    }
+    reason = doubt("'web' in steps.c.pods", [build_deployment("web"), quota], cases, node=node, refused=["web"])
+    assert ("web again" in reason) != has_no_effect
+
+
+@pytest.mark.parametrize(
     ("policy", "code", "is_failing"), [("Never", 137, True), ("Never", 0, False), ("Always", 137, False)]
 )
 def test_a_pod_fails_before_its_phase_says_so(policy, code, is_failing):

@@ -12,6 +12,7 @@ from lab.stages import by_name
 from lab.stages.common.admissions import placement
 from lab.stages.common.contract import Setup
 from lab.workload_stages.steps.actions import execute
+from lab.workload_stages.steps.answers import combine_responses
 from tests.stages.common.admissions.test_placement import (
     build,
     build_namespace,
@@ -178,4 +179,24 @@ def test_a_refused_deletion_is_an_answer_and_the_other_pods_are_deleted(tmp_path
     answer, _ = execute(ctx, ctx.experiment.steps[-1])
 
     assert (answer.exit, answer.text.strip(), answer.is_partial) == (1, denied, True)
+    assert not answer.has_no_effect
     assert [call.args[:2] for call in ctx.kubectl.request_deletion.call_args_list] == [("shop", ["web"])]
+
+
+@pytest.mark.parametrize(
+    ("responses", "has_no_effect"),
+    [
+        ([(1, "")], True),
+        ([(1, ""), (1, "")], True),
+        ([(1, ""), (0, "")], False),
+        ([(1, "limitrange/shop created\n")], False),
+        ([(0, "")], False),
+        ([], False),
+    ],
+)
+def test_a_step_has_no_effect_only_if_every_object_is_refused(responses, has_no_effect):
+    denied = 'Error from server (Forbidden): configmaps "shop" is forbidden: it is protected'
+    completed = [
+        Completed(exit_status=code, stdout=stdout, stderr=denied * code, seconds=0) for code, stdout in responses
+    ]
+    assert combine_responses(completed).has_no_effect == has_no_effect

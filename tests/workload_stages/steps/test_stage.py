@@ -9,11 +9,13 @@ import pytest
 from lab.core.model import Cell, UsageError, WaitTimeout
 from lab.experiment import upgrade_path
 from lab.experiment.loading import read_experiment
+from lab.preparation.masks.masked_output import build_masker
 from lab.results.store import Store
 from lab.stages.common.contract import Setup
 from lab.workload_stages.pod_history.timeline import VICTIM_PATTERN, Kind
 from lab.workload_stages.steps import stage as steps
 from lab.workload_stages.steps import upgrade, waits
+from lab.workload_stages.steps.answers import ActionResult
 from tests.conftest import ROOT
 from tests.helpers.captures import read_tables
 
@@ -67,6 +69,17 @@ def test_a_step_that_did_not_run_has_no_api_response():
         True,
         False,
     ]
+
+
+@pytest.mark.parametrize("has_no_effect", [True, False])
+def test_the_state_of_a_step_says_whether_all_of_it_was_refused(has_no_effect):
+    raw = dict(Store(ROOT / "experiments" / "resize" / "results").attempts(stage="steps")[-1].raw())
+    answer = ActionResult(exit=1, text="denied", has_no_effect=has_no_effect)
+    raw["2-answer.json"] = answer.serialize(build_masker(RESIZE))
+
+    states = steps.STAGE.use.read_states(raw, steps.parse(raw))
+
+    assert [state.has_no_effect for state in states.values()][:3] == [False, has_no_effect, False]
 
 
 # --- captured output: a container over its memory limit, a policy, and an eviction ------------------------------------
