@@ -28,6 +28,15 @@ class Demand:
     turn: tuple[int, ...]
     usage: Usage
     replicas: int = 1
+    is_divisible: bool = False
+    """Whether a replica that does not fit can still take a part, such as the first of its volume claims."""
+
+    def count_fitting(self, capacity: Usage) -> int:
+        """Return how many replicas take room at most. Those that exceed the whole capacity are never admitted."""
+        if self.is_divisible:
+            return self.replicas
+        limits = [capacity[resource] // self.usage[resource] for resource in capacity if self.usage.get(resource)]
+        return min(self.replicas, max(1, min(limits, default=self.replicas)))
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -74,7 +83,7 @@ def _list_arrivals(step: JSON) -> Sequence[str]:
     return to_tuple(step.get("apply") or get_mapping(step, "resize").get("pod"))
 
 
-def find_crowded(demands: Sequence[Demand], capacity: Mapping[str, Fraction], *, only_first: bool = False) -> list[str]:
+def find_crowded(demands: Sequence[Demand], capacity: Usage, *, only_first: bool = False) -> list[str]:
     """Return the pods of which a replica may not fit, because all demands up to their turn exceed the capacity.
 
     With ``only_first``, the further replicas of the pod itself do not count.
@@ -84,11 +93,12 @@ def find_crowded(demands: Sequence[Demand], capacity: Mapping[str, Fraction], *,
     for _, batch in sorted(group_pairs((demand.turn, demand) for demand in demands).items()):
         for demand in batch:
             for resource, quantity in demand.usage.items():
-                total[resource] += quantity * demand.replicas
+                total[resource] += quantity * demand.count_fitting(capacity)
         for demand in batch:
-            further = max(demand.replicas - 1, 0) if only_first else 0
+            wanted = min(demand.replicas, 1) if only_first else demand.replicas
+            uncounted = wanted - demand.count_fitting(capacity)
             used = [resource for resource in capacity if demand.usage.get(resource)]
-            if any(total[resource] - further * demand.usage[resource] > capacity[resource] for resource in used):
+            if any(total[resource] + uncounted * demand.usage[resource] > capacity[resource] for resource in used):
                 crowded.append(demand.name)
     return crowded
 

@@ -41,7 +41,13 @@ def _check_quota(
     if not owners:
         return
     demands = [
-        Demand(name=name, turn=(moment.turns.get(name, 0),), usage=_compute_usage(pod.claims), replicas=pod.replicas)
+        Demand(
+            name=name,
+            turn=(moment.turns.get(name, 0),),
+            usage=_compute_usage(pod.claims),
+            replicas=pod.replicas,
+            is_divisible=len(pod.claims) > 1,
+        )
         for name, pod in owners.items()
     ]
     for claim in claims:

@@ -306,6 +306,18 @@ def test_volume_claims_count_against_a_quota(doubt, hard, replicas, decided):
     assert "".join(step for step in "ab" if doubt(f"steps.{step}.answer", objects, cases)) == decided
 
 
+@pytest.mark.parametrize(("templates", "is_decided"), [(["16Gi"], False), (["8Gi", "8Gi"], True)])
+def test_a_replica_that_exceeds_a_quota_can_still_get_its_first_volume_claim(doubt, templates, is_decided):
+    claims = [
+        {"metadata": {"name": f"data-{number}"}, "spec": {"resources": {"requests": {"storage": size}}}}
+        for number, size in enumerate(templates)
+    ]
+    db = set_fields(build_stateful_set("db", 2), volumeClaimTemplates=claims)
+    backup = build_object("v1", "PersistentVolumeClaim", "backup", resources={"requests": {"storage": "3Gi"}})
+    cases = format_steps('apply = "db"', 'apply = "backup"')
+    assert bool(doubt("steps.b.answer", [db, backup, build_quota({"requests.storage": "24Gi"})], cases)) == is_decided
+
+
 @pytest.mark.parametrize(("policy", "is_decided"), [("Retain", True), ("Delete", False)])
 def test_the_claims_of_a_deleted_stateful_set_still_count(doubt, policy, is_decided):
     db = build_stateful_set("db", persistentVolumeClaimRetentionPolicy={"whenDeleted": policy})

@@ -65,7 +65,15 @@ def warn(tmp_path):
 
 @pytest.mark.parametrize(
     ("replicas", "cpu", "decided"),
-    [(3, "100m", []), (3, "600m", ["second"]), (3, "700m", ["first", "second"]), (1, "1500m", [])],
+    [
+        (3, "100m", []),
+        (3, "600m", ["second"]),
+        (3, "900m", ["first", "second"]),
+        (1, "1500m", []),
+        # A replica that stays Pending leaves its room to the second pod.
+        (3, "700m", ["first"]),
+        (2, "1100m", ["first"]),
+    ],
 )
 def test_replicas_decide_the_scheduling_only_of_pods_that_would_not_fit(warn, replicas, cpu, decided):
     objects = build_deployment("first", replicas, cpu=cpu), build_deployment("second", cpu="400m")
