@@ -122,6 +122,9 @@ def build_with_trait(name, trait, kind):
     container = {"name": "app", "image": IMAGE, "resources": SMALL, **run(SLEEP), **trait.container}
     workload = build_workload(trait.kind or kind, name, None, {"containers": [container], **trait.spec})
     get_pod_spec(workload).update(trait.spec, terminationGracePeriodSeconds=1)
+    if workload["kind"] == "Pod":
+        # A webhook selects the pods by this label, which the other kinds have in their template.
+        workload["metadata"]["labels"] = {"app": name}
     if trait.replicas != 1:
         workload["spec"]["replicas"] = trait.replicas
     workload["spec"] |= trait.fields
