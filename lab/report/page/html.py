@@ -18,6 +18,7 @@ from lab.report.summary import pictures
 from lab.report.summary.blocks import Chart
 from lab.report.summary.layout import lay_out, unlink
 from lab.report.versions import name_exactly
+from lab.results import recorded
 from lab.results.grid import ResultGrid
 from lab.results.reading import Reading
 from lab.results.store import Attempt
@@ -123,6 +124,10 @@ def build_values_table(
     """Return rows of pod, quantity, and the values of all repetitions for each version."""
     attempts = {attempt.cell.name: attempt for attempt in comparison.attempts}
     values = list_values(comparison.attempts)
+    # The answer to a patch can quote its body. The notes of the stage have the rest of the message.
+    quoting = values["source"].isin([line for attempt in comparison.attempts for line in _list_patch_answers(attempt)])
+    values.loc[quoting, "source"] = ""
+    values = values[~(quoting & (values["label"] == "message"))]
     table = []
     for (pod, quantity), rows in values.groupby(["pod", "quantity"], sort=False):
         columns: dict[str, list[LinkedValue]] = {cell: [] for cell in attempts}
@@ -131,3 +136,8 @@ def build_values_table(
             columns[cell].append(LinkedValue(text=format_value(value), unit=unit, anchor=anchor))
         table.append((analysis.labels.get(str(pod), str(pod)), str(quantity), list(columns.values())))
     return table
+
+
+def _list_patch_answers(attempt: Attempt) -> list[str]:
+    steps = enumerate(recorded.read_steps(attempt), start=1)
+    return [f"{number}-answer.json:1" for number, step in steps if "patch" in step]

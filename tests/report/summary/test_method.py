@@ -110,8 +110,12 @@ def test_the_refusal_of_a_patch_has_its_reason_and_a_link_in_place_of_the_body(t
     text = 'The request is invalid: patch: Invalid value: "map[a:5 token:hunter2]": cannot convert int64 to string'
     answer.write_text(json.dumps({"exit": 1, "text": text}))
     sums.write_text(sums.read_text().replace(old_digest, compute_sha256(answer)))
-    main(["summary", str(folder)])
+    main(["summary", str(folder), "--html", str(tmp_path / "page.html")])
 
+    page = (tmp_path / "page.html").read_text()
+    assert "cannot convert int64 to string" in page
+    assert "<td>label: answer<td>refused" in page
+    assert "hunter2" not in page
     summary = (results / "summary.md").read_text()
     assert "label: The request is invalid: patch: Invalid value: …: cannot convert int64 to string" in summary
     assert f"refusal of step label is in the [answer]({answer.relative_to(results)})" in summary
