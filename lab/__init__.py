@@ -1,3 +1,3 @@
 """node lab: measures what a real kubelet does to real pods."""
 
-__version__ = "0.21.0"
+__version__ = "0.21.1"
