@@ -5,13 +5,14 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from fractions import Fraction
 
-from lab.claims.stand_ins.written import Written
+from lab.claims.stand_ins.written import Written, WrittenObject
 from lab.core.formatting import group_pairs
-from lab.core.model import JSON
-from lab.experiment.schema import to_tuple
+from lab.core.model import JSON, ParseError
+from lab.experiment.schema import Patch, to_tuple
 from lab.experiment.substitution import values
 from lab.experiment.substitution.decisions import Decision
-from lab.manifest.workloads import get_mapping
+from lab.manifest.workloads import get_mapping, list_mappings
+from lab.rules.defaults import parse_resource_list
 from lab.rules.usage import Usage
 from lab.stages.common.cluster_state import ClusterState, States
 from lab.stages.common.pod_use import Addition
@@ -28,12 +29,12 @@ class Demand:
     turn: tuple[int, ...]
     usage: Usage
     replicas: int = 1
-    is_divisible: bool = False
-    """Whether a replica that does not fit can still take a part, such as the first of its volume claims."""
+    is_bounded: bool = False
+    """Whether all replicas are alike, and met the capacity when they arrived. A quota may have come after them."""
 
     def count_fitting(self, capacity: Usage) -> int:
-        """Return how many replicas take room at most. Those that exceed the whole capacity are never admitted."""
-        if self.is_divisible:
+        """Return how many replicas take room at most."""
+        if not self.is_bounded:
             return self.replicas
         limits = [capacity[resource] // self.usage[resource] for resource in capacity if self.usage.get(resource)]
         return min(self.replicas, max(1, min(limits, default=self.replicas)))
@@ -49,11 +50,27 @@ class Moment:
     state: ClusterState
     turns: Mapping[str, int]
     """When each pod or other object last arrived: the number of its step, or its position in another stage."""
+    resized: frozenset[str] = frozenset()
+    """The pods that were resized up to this step."""
+    patches: tuple[tuple[int, JSON], ...] = ()
+    """The patches that were accepted up to this step, each with the number of its step."""
 
     @property
     def arrivals(self) -> Sequence[str]:
         """What the step applies or resizes."""
         return _list_arrivals(self.step)
+
+    def read_limits(self, quota: WrittenObject) -> Usage:
+        """Return the limits of a quota, with the patches since it was applied."""
+        hard = get_mapping(quota.spec, "hard")
+        for number, patch in self.patches:
+            if patch.get("object", "").endswith(f"/{quota.name}") and number > self.turns.get(quota.case, -1):
+                hard = _patch_limits(hard, Patch(**patch).read_body())
+        try:
+            return parse_resource_list({"hard": hard}, "hard")
+        except ParseError:
+            # A plan cannot know that the API server will refuse a patch.
+            return parse_resource_list(quota.spec, "hard")
 
     def doubt(self, decision: Decision, pods: Iterable[str]) -> Addition:
         """Return an addition that is limited to this moment."""
@@ -72,11 +89,37 @@ def list_moments(written: Written, steps: Sequence[JSON], states: States) -> lis
     turns = {} if steps else {name: pod.position for name, pod in written.pods.items()}
     tables = {step["name"]: step for step in steps}
     moments = []
+    resized: frozenset[str] = frozenset()
+    patches: tuple[tuple[int, JSON], ...] = ()
     for number, (name, state) in enumerate(states.items()):
         step = tables.get(name, {})
         turns = turns | dict.fromkeys(_list_arrivals(step), number)
-        moments.append(Moment(name=name, number=number, step=step, state=state, turns=turns))
+        if not state.is_refused:
+            resized |= set(list_resized(step))
+            patches += ((number, step["patch"]),) if "patch" in step else ()
+        moments.append(
+            Moment(name=name, number=number, step=step, state=state, turns=turns, resized=resized, patches=patches)
+        )
     return moments
+
+
+def list_resized(step: JSON) -> Sequence[str]:
+    """Return the pod that a step resizes, if any."""
+    patch = get_mapping(step, "patch")
+    return to_tuple((patch if patch.get("subresource") == "resize" else get_mapping(step, "resize")).get("pod"))
+
+
+def _patch_limits(hard: JSON, body: JSON | list[JSON]) -> JSON:
+    """Return ``spec.hard`` after a merge patch or a JSON patch. A removed limit is None."""
+    if isinstance(body, dict):
+        return hard | get_mapping(get_mapping(body, "spec"), "hard")
+    for operation in list_mappings({"body": body}, "body"):
+        match str(operation.get("path")).split("/"):
+            case ["", "spec", "hard"]:
+                hard = get_mapping(operation, "value")
+            case ["", "spec", "hard", resource]:
+                hard = hard | {resource.replace("~1", "/"): operation.get("value")}
+    return hard
 
 
 def _list_arrivals(step: JSON) -> Sequence[str]:

@@ -22,7 +22,6 @@ from lab.core.model import JSON
 from lab.experiment.substitution import values
 from lab.experiment.substitution.decisions import Decision
 from lab.kubernetes.contract import ARTICLE_THRESHOLD, DEFAULT_THRESHOLD
-from lab.rules.defaults import parse_resource_list
 from lab.rules.quantities import parse_quantity
 from lab.rules.usage import Usage, compute_node_usage, compute_quota_usage, is_in_scope
 from lab.stages.common.admissions.residents import to_resource
@@ -82,7 +81,7 @@ def _list_placed(moment: Moment) -> list[_Pod]:
     return placed if moment.step else [replace(pod, turn=0) for pod in placed]
 
 
-def _demand_node(pods: Sequence[_Pod], written: Written) -> list[Demand]:
+def _demand_node(pods: Sequence[_Pod], written: Written, moment: Moment) -> list[Demand]:
     """A pod of a higher priority preempts the others, so it has an earlier turn."""
     return [
         Demand(
@@ -90,6 +89,7 @@ def _demand_node(pods: Sequence[_Pod], written: Written) -> list[Demand]:
             turn=(-pod.spec.get("priority", 0), pod.turn),
             usage=compute_node_usage(pod.spec),
             replicas=written.pods[pod.name].replicas if pod.name in written.pods else 1,
+            is_bounded=pod.name not in moment.resized,
         )
         for pod in pods
     ]
@@ -105,7 +105,7 @@ def _demand_quota(pods: Sequence[_Pod], written: Written, quota: WrittenObject) 
 
 
 def _check_node(written: Written, moment: Moment) -> Iterator[Addition]:
-    demands = _demand_node(_list_placed(moment), written)
+    demands = _demand_node(_list_placed(moment), written, moment)
     if causes := [demand.name for demand in demands if demand.replicas > 1]:
         yield moment.doubt(_omit_replicas(causes, written, _PLACEMENT), find_crowded(demands, _read_free(moment.state)))
 
@@ -122,7 +122,7 @@ def _check_shortage(written: Written, moment: Moment) -> Iterator[Addition]:
 
 
 def _check_quota(written: Written, quota: WrittenObject, moment: Moment) -> Iterator[Addition]:
-    hard = parse_resource_list(quota.spec, "hard")
+    hard = moment.read_limits(quota)
     demands = select_admitted(_demand_quota(_list_active(moment), written, quota), hard)
     if causes := [demand.name for demand in demands if demand.replicas > 1]:
         decision = replace(_omit_replicas(causes, written, values.OF_POD), remedy=TRY_ALL_REPLICAS)
@@ -156,13 +156,13 @@ def check_replacements(
     # A pod that has only left the selector keeps its room.
     leaving = {name for name, pod in moment.state.pods.items() if name in lost and (pod.is_stopping or pod.is_failing)}
     if moment.state.allocatable:
-        others = _demand_node([pod for pod in _list_placed(moment) if pod.name not in leaving], written)
-        displaced = _find_displaced(others, _demand_node(replacements, written), _read_free(moment.state))
+        others = _demand_node([pod for pod in _list_placed(moment) if pod.name not in leaving], written, moment)
+        displaced = _find_displaced(others, _demand_node(replacements, written, moment), _read_free(moment.state))
         yield moment.doubt(replace(decision, values=_PLACEMENT), displaced)
     for quota in written.quotas:
         if quota.exists_at(moment.name):
             others = _demand_quota([pod for pod in _list_active(moment) if pod.name not in leaving], written, quota)
-            hard = parse_resource_list(quota.spec, "hard")
+            hard = moment.read_limits(quota)
             displaced = _find_displaced(others, _demand_quota(replacements, written, quota), hard)
             yield from moment.doubt_admission(decision, displaced)
 

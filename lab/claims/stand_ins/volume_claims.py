@@ -41,20 +41,14 @@ def _check_quota(
     if not owners:
         return
     demands = [
-        Demand(
-            name=name,
-            turn=(moment.turns.get(name, 0),),
-            usage=_compute_usage(pod.claims),
-            replicas=pod.replicas,
-            is_divisible=len(pod.claims) > 1,
-        )
+        Demand(name=name, turn=(moment.turns.get(name, 0),), usage=_compute_usage(pod.claims), replicas=pod.replicas)
         for name, pod in owners.items()
     ]
     for claim in claims:
         if claim.namespace == quota.namespace and claim.exists_at(moment.name):
             turn = moment.turns.get(claim.case, -1)
             demands.append(Demand(name=claim.case, turn=(turn,), usage=_compute_usage([claim.spec])))
-    hard = parse_resource_list(quota.spec, "hard")
+    hard = moment.read_limits(quota)
     action = f"does not count the volume claims of {join_with_and(list(owners))} against the quota {quota.name}"
     decision = Decision(values=values.OF_POD, action=action, remedy=TRY_ALL_REPLICAS)
     yield from moment.doubt_admission(decision, find_crowded(demands, hard))

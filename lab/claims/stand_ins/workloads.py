@@ -4,7 +4,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from lab.claims.stand_ins import room
-from lab.claims.stand_ins.demands import KEEP_A_CLUSTER, Moment
+from lab.claims.stand_ins.demands import KEEP_A_CLUSTER, Moment, list_resized
 from lab.claims.stand_ins.workload_fields import FIELDS, OF_ANY_WORKLOAD, REPLACEMENT, Action, ControlledPod, Rule
 from lab.claims.stand_ins.written import Written, WrittenPod
 from lab.core.formatting import join_with_and
@@ -80,12 +80,18 @@ def _list_retries(workloads: Collection[str], written: Written, moments: Sequenc
         is_for_quota = bool(QUOTA_FIGURES.search(refusal.state.message))
         holders = [name for name, pod in refusal.state.pods.items() if is_for_quota and not pod.has_ended]
         refused = {name for name in refusal.arrivals if name in workloads and name not in refusal.state.pods}
-        has_changed = False
+        if not refused:
+            continue
+        # The step applies its objects in order, so one that follows a refused pod can end the cause too.
+        following = refusal.arrivals[min(map(refusal.arrivals.index, refused)) :]
+        has_changed = not refusal.state.has_no_effect and any(name not in written.pods for name in following)
+        yield refusal.doubt(_RETRY, sorted(refused) if has_changed else ())
         for later in moments[refusal.number + 1 :]:
             step = {} if later.state.has_no_effect else later.step
             named = {*to_tuple(step.get("apply")), *to_tuple(step.get("delete"))}
             refused -= named
             has_changed |= bool(named - written.pods.keys()) or "object" in get_mapping(step, "patch")
+            has_changed |= any(name in holders for name in list_resized(step) if not later.state.is_refused)
             has_changed |= any(name not in later.state.pods or later.state.pods[name].has_ended for name in holders)
             yield later.doubt(_RETRY, sorted(refused) if has_changed else ())
 

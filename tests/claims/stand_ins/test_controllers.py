@@ -63,6 +63,7 @@ def build_claim(expression):
 TEMPLATE = build_deployment("web")["spec"]["template"]
 OVER_QUOTA = "exceeded quota: team, requested: pods=1, used: pods=1, limited: pods=1"
 WAIT = 'wait = "20 s"'
+RESIZE = 'resize = { pod = "web", requests = { cpu = "1100m" } }'
 ONE_POD = format_steps('apply = "web"', WAIT, WAIT)
 
 
@@ -168,6 +169,7 @@ def test_a_step_that_deletes_a_workload_ends_the_doubt(doubt):
     [
         (OVER_QUOTA, 'delete = "web"', True),
         (OVER_QUOTA, WAIT, False),
+        (OVER_QUOTA, RESIZE, True),
         (OVER_QUOTA, 'delete = ["web", "late"]', False),
         ("violates PodSecurity", 'delete = "web"', False),
         ("violates PodSecurity", 'patch = { object = "namespace/lab", body = {} }', True),
@@ -194,6 +196,48 @@ def test_a_step_that_is_refused_whole_does_not_end_the_cause_of_a_refusal(doubt,
     }
     reason = doubt("'web' in steps.c.pods", [build_deployment("web"), quota], cases, node=node, refused=["web"])
     assert ("web again" in reason) != has_no_effect
+
+
+@pytest.mark.parametrize(
+    ("names", "is_decided"), [('["web", "team"]', True), ('["team", "web"]', False), ('["web", "db"]', False)]
+)
+def test_an_object_that_follows_a_refused_pod_in_its_step_can_end_the_cause(doubt, names, is_decided):
+    objects = [build_deployment("web"), build_deployment("db"), build_object("v1", "LimitRange", "team")]
+    node = {"a": {"is_refused": True, "message": "must specify limits.cpu"}}
+    reason = doubt("'web' in steps.a.pods", objects, format_steps(f"apply = {names}"), node=node, refused=["web"])
+    assert ("web again" in reason) == is_decided
+
+
+def patch_quota(body, kind="merge"):
+    return f"patch = {{ object = 'quota/team', type = '{kind}', body = '{json.dumps(body)}' }}"
+
+
+@pytest.mark.parametrize(
+    ("written", "action", "is_decided"),
+    [
+        ("2", WAIT, False),
+        ("2", patch_quota({"spec": {"hard": {"requests.cpu": "1"}}}), True),
+        ("2", patch_quota([{"op": "replace", "path": "/spec/hard/requests.cpu", "value": "1"}], "json"), True),
+        ("2", patch_quota([{"op": "replace", "path": "/spec/hard", "value": {"pods": 2}}], "json"), True),
+        ("2", patch_quota({"spec": {"hard": {"requests.cpu": "much"}}}), False),
+        ("1", WAIT, True),
+        ("1", patch_quota({"spec": {"hard": {"requests.cpu": "1300m"}}}), True),
+        ("1", patch_quota({"spec": {"hard": {"requests.cpu": "2"}}}), False),
+        ("1", patch_quota({"spec": {"hard": {"requests.cpu": None}}}), False),
+    ],
+)
+def test_replicas_count_against_the_patched_limits_of_a_quota(doubt, written, action, is_decided):
+    quota = build_object("v1", "ResourceQuota", "team", hard={"requests.cpu": written})
+    objects = [build_deployment("web", 2, cpu="600m"), build_deployment("small", cpu="200m"), quota]
+    cases = format_steps('apply = "web"', 'apply = "team"', action, 'apply = "small"')
+    assert bool(doubt("steps.d.answer", objects, cases)) == is_decided
+
+
+@pytest.mark.parametrize(("action", "is_decided"), [(WAIT, False), (RESIZE, True)])
+def test_the_replicas_beside_a_resized_pod_can_be_smaller_and_fit(doubt, action, is_decided):
+    objects = [build_deployment("web", 3, cpu="1100m"), build_deployment("small", cpu="400m")]
+    cases = format_steps('apply = "web"', action, 'apply = "small"')
+    assert bool(doubt("steps.c.pods.small.phase", objects, cases)) == is_decided
 
 
 @pytest.mark.parametrize(
@@ -304,18 +348,6 @@ def test_volume_claims_count_against_a_quota(doubt, hard, replicas, decided):
     objects = [build_stateful_set("db", replicas), build_stateful_set("cache"), build_quota(hard)]
     cases = format_steps('apply = "db"', 'apply = "cache"')
     assert "".join(step for step in "ab" if doubt(f"steps.{step}.answer", objects, cases)) == decided
-
-
-@pytest.mark.parametrize(("templates", "is_decided"), [(["16Gi"], False), (["8Gi", "8Gi"], True)])
-def test_a_replica_that_exceeds_a_quota_can_still_get_its_first_volume_claim(doubt, templates, is_decided):
-    claims = [
-        {"metadata": {"name": f"data-{number}"}, "spec": {"resources": {"requests": {"storage": size}}}}
-        for number, size in enumerate(templates)
-    ]
-    db = set_fields(build_stateful_set("db", 2), volumeClaimTemplates=claims)
-    backup = build_object("v1", "PersistentVolumeClaim", "backup", resources={"requests": {"storage": "3Gi"}})
-    cases = format_steps('apply = "db"', 'apply = "backup"')
-    assert bool(doubt("steps.b.answer", [db, backup, build_quota({"requests.storage": "24Gi"})], cases)) == is_decided
 
 
 @pytest.mark.parametrize(("policy", "is_decided"), [("Retain", True), ("Delete", False)])

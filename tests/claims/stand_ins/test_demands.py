@@ -27,7 +27,7 @@ def list_kept_out(replicas):
 @given(st.lists(WORKLOADS, max_size=5), st.data())
 def test_no_order_within_a_turn_keeps_out_a_pod_that_is_not_called_crowded(workloads, data):
     demands = [
-        Demand(name=str(number), turn=(turn,), usage=usage, replicas=replicas)
+        Demand(name=str(number), turn=(turn,), usage=usage, replicas=replicas, is_bounded=True)
         for number, (turn, usage, replicas) in enumerate(workloads)
     ]
     shuffled = data.draw(st.permutations([demand for demand in demands for _ in range(demand.replicas)]))
