@@ -41,7 +41,9 @@ def list_claims(folder, fates):
     for step, workloads in (("start", folder.early), ("late", folder.late)):
         for name in map(get_name, workloads):
             fate = fates[name]
-            claims[f"{name}-admitted"] = f"('{name}' in [pod for pod in steps.{step}.pods]) == {fate.is_admitted}", ""
+            # Only the whole list proves an absence. After the shortage, that list lacks the victim's replacement.
+            pods = f"steps.{step}.pods" if fate.is_admitted else f"[pod for pod in steps.{step}.pods]"
+            claims[f"{name}-admitted"] = f"('{name}' in {pods}) == {fate.is_admitted}", ""
             if fate.is_admitted:
                 scheduled = f"(steps.{step}.pods['{name}'].phase != 'Pending') == {fate.is_scheduled}"
                 claims[f"{name}-scheduled"] = scheduled, ""
