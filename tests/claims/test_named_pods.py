@@ -269,8 +269,11 @@ def test_a_verdict_of_0_15_0_stays_unless_it_rests_on_an_absent_pod(parts, opera
     text = operator.join(f"({condition})" for condition, _, _ in parts)
     steps = SimpleNamespace(**{name: SimpleNamespace(**step) for name, step in VIEW["steps"].items()})
     holds = eval(text, {"steps": steps})
-    sought = {pod for _, _, pod in parts if pod}
-    absent = sought - {pod for _, step, pod in parts if pod in TOOK_PART[step]}
+    # Nothing is read after the first false condition of an `and`, or after the first true one of an `or`.
+    ends = [bool(eval(condition, {"steps": steps})) == (operator == " or ") for condition, _, _ in parts]
+    read = parts[: ends.index(True) + 1] if any(ends) else parts
+    sought = {pod for _, _, pod in read if pod}
+    absent = sought - {pod for _, step, pod in read if pod in TOOK_PART[step]}
 
     (judgement,) = judge(text)
 
@@ -278,9 +281,6 @@ def test_a_verdict_of_0_15_0_stays_unless_it_rests_on_an_absent_pod(parts, opera
     if holds:
         assert judgement.verdict is (Verdict.UNKNOWN if absent else Verdict.HELD)
     else:
-        # Nothing after the first false condition of an `and` is read.
-        first_false = next(index for index, part in enumerate(parts) if not eval(part[0], {"steps": steps}))
-        read = parts[: first_false + 1] if operator == " and " else parts
         is_unstarted = any(pod == "pending" or (pod == "big" and step != "start") for _, step, pod in read)
         assert judgement.verdict is (Verdict.UNKNOWN if is_unstarted else Verdict.FALSIFIED)
 

@@ -372,7 +372,7 @@ class Team(RuleBasedStateMachine):
             assert self.lab("summary", folder)[0] == EXIT_RESULTS
             return False
         marks = {attempt.serial: attempt.is_reference for attempt in shown}
-        self.check_summary(folder, marks, shown[0])
+        self.check_summary(folder, marks, shown)
         self.check_export(folder, marks)
         self.check_diff(folder, shown)
         measured = choose_own([attempt for attempt in stored if attempt.reps == 3], read_request(folder))
@@ -381,16 +381,24 @@ class Team(RuleBasedStateMachine):
         assert read_files(folder / "results/_reference") == reference
         return True
 
-    def check_summary(self, folder, marks, first):
+    def check_summary(self, folder, marks, shown):
+        """The verdict of an outdated attempt is UNKNOWN, and quotes no value."""
+        request = read_request(folder)
+        verdicts = [
+            (attempt.serial, attempt.is_reference) if attempt.request == request else (attempt.is_reference,)
+            for attempt in shown
+        ]
         page = self.root / "page.html"
         junit = self.root / "junit.xml"
         code, out = self.lab("summary", folder, "--json", "--html", page, "--junit", junit)
         assert code == EXIT_OK
         judgements = [(*find_serials(judgement["reason"]), judgement["reference"]) for judgement in json.loads(out)]
-        assert sorted(judgements) == sorted(marks.items())
-        assert judgements[0][1] == first.is_reference
-        texts = [element.text for element in ElementTree.parse(junit).iter("system-out")]
-        assert {(*find_serials(text), REFERENCE_NOTE in text) for text in texts} == marks.items()
+        assert sorted(judgements) == sorted(verdicts)
+        assert judgements[0][-1] == shown[0].is_reference
+        texts = [
+            element.text or element.get("message") for element in ElementTree.parse(junit).iterfind(".//testcase/*")
+        ]
+        assert {(*find_serials(text), REFERENCE_NOTE in text) for text in texts} == set(verdicts)
         for report in (page, folder / "results/summary.md"):
             text = report.read_text()
             assert find_serials(text) == marks.keys()
