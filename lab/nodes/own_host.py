@@ -5,7 +5,7 @@ import shutil
 import socket
 import sys
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import closing, contextmanager
+from contextlib import closing, contextmanager, nullcontext
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
@@ -82,21 +82,21 @@ class OwnHostProvider(folders.FolderProvider):
     def architecture(self) -> str:
         """See :class:`lab.nodes.contract.Provider`."""
         if not self._architecture:
-            with closing(_connect(self._address())) as host:
+            with _connect(self._address()) as host:
                 self._architecture = _inspect(host)
         return self._architecture
 
     def describe_node(self) -> dict[str, str | None]:
         """See :class:`lab.nodes.contract.Provider`."""
         if not self._facts:
-            with closing(_connect(self._address())) as host:
+            with _connect(self._address()) as host:
                 self._facts = _read_facts(host)
         size = NodeOptions(vcpus=int(self._facts["vcpus"]), memory_mib=int(self._facts["memory_mib"]))
         return {"provider": self.name, "engine": self._facts["engine"], **size.describe_size()}
 
     def find_largest_size(self) -> MachineSize:
         """See :class:`lab.nodes.contract.Provider`."""
-        with closing(_connect(self._address())) as host:
+        with _connect(self._address()) as host:
             return MachineSize(
                 vcpus=_count_cpus(host), memory_mib=_read_memory_mib(host), disk_mib=_read_disk_mib(host)
             )
@@ -114,39 +114,40 @@ class OwnHostProvider(folders.FolderProvider):
             f"{self._options.host} will be modified: Kubernetes is installed, then removed after the run; "
             "use a machine that you can reinstall"
         )
-        host = _connect(address, RemoteHost)
-        _require_unused(host)
-        facts = _read_facts(host)
-        upload = partial(host.put, files, mode=0o755, timeout_s=UPLOAD_S)
-        with folders.create_locked(self._folders, folders.generate_id(name)) as folder:
-            folders.save_address(folder, address)
-            try:
-                yield Node(id=folder.name, provider=self.name, host=host, folder=folder, facts=facts, set_up=upload)
-            finally:
-                with uninterrupted(self._progress), closing(host):
-                    if keep():
-                        folders.keep(folder, expires_s)
-                    else:
-                        # After Ctrl-C, nothing may wait for the run's connection to return.
-                        _uninstall(folder, None if has_received_signal() else host)
+        with _connect(address, RemoteHost) as host:
+            _require_unused(host)
+            facts = _read_facts(host)
+            upload = partial(host.put, files, mode=0o755, timeout_s=UPLOAD_S)
+            with folders.create_locked(self._folders, folders.generate_id(name)) as folder:
+                folders.save_address(folder, address)
+                try:
+                    yield Node(id=folder.name, provider=self.name, host=host, folder=folder, facts=facts, set_up=upload)
+                finally:
+                    with uninterrupted(self._progress):
+                        if keep():
+                            folders.keep(folder, expires_s)
+                        else:
+                            # After Ctrl-C, nothing may wait for the run's connection to return.
+                            _uninstall(folder, None if has_received_signal() else host)
 
     def delete_node(self, node_id: str) -> None:
         """Uninstall Kubernetes from the host."""
         _uninstall(folders.find(self._folders, node_id))
 
 
-def _connect(address: Address, kind: type[SshHost] = SshHost) -> SshHost:
-    host = kind(address, address.host, become=address.user != "root")
-    try:
-        host.connect()
-    except TransportError as error:
-        if isinstance(error.__cause__, socket.gaierror):
-            raise UsageError(f"cannot resolve {address.host}: check --host and ~/.ssh/config") from error
-        raise
-    if _read_output(host, "id", "-u") != "0":
-        host.close()
-        raise NodeError(f"{address.host}: {address.user} needs passwordless sudo; enable it, or log in as root")
-    return host
+@contextmanager
+def _connect(address: Address, kind: type[SshHost] = SshHost) -> Iterator[SshHost]:
+    """Log in, check that commands run as root, and close the connection when the block ends."""
+    with closing(kind(address, address.host, become=address.user != "root")) as host:
+        try:
+            host.connect()
+        except TransportError as error:
+            if isinstance(error.__cause__, socket.gaierror):
+                raise UsageError(f"cannot resolve {address.host}: check --host and ~/.ssh/config") from error
+            raise
+        if _read_output(host, "id", "-u") != "0":
+            raise NodeError(f"{address.host}: {address.user} needs passwordless sudo; enable it, or log in as root")
+        yield host
 
 
 def _inspect(host: SshHost) -> str:
@@ -166,14 +167,12 @@ def _inspect(host: SshHost) -> str:
 def _require_unused(host: SshHost) -> None:
     """Raise ProviderRefusal if the host has Kubernetes, or anything else that the cleanup would delete."""
     if existing := _read_output(host, "ls", "-d", *KUBERNETES_PATHS).split():
-        host.close()
         raise ProviderRefusal(
             f"{host.name}: Kubernetes is already installed ({', '.join(existing)}); nothing was changed. "
             "Use another machine, or run `lab gc` if a previous run left it behind"
         )
     dry_run = Command(argv=("sh", "-s", "--", "--dry-run"), stdin=UNINSTALL_SCRIPT.read_text(), repeatable=True)
     if endangered := host.run(dry_run).stdout.splitlines():
-        host.close()
         if len(endangered) > MAX_LISTED:
             endangered[MAX_LISTED:] = [f"and {len(endangered) - MAX_LISTED} more"]
         listed = "".join(f"\n  {line}" for line in endangered)
@@ -224,7 +223,7 @@ def _uninstall(folder: Path, host: SshHost | None = None) -> None:
     address = folders.load_address(folder)
     command = Command(argv=("sh", "-s"), stdin=UNINSTALL_SCRIPT.read_text(), timeout_s=UNINSTALL_S, repeatable=True)
     try:
-        with closing(host or _connect(address)) as connected:
+        with nullcontext(host) if host else _connect(address) as connected:
             connected.run(command)
     except (NodeError, UsageError) as error:
         prefix = f"{cause}\n" if isinstance(cause, LabError) else ""

@@ -1,5 +1,6 @@
 """A node that the tests of a file share, and a fake SSH server for tests that need no node."""
 
+import threading
 import time
 
 import pytest
@@ -27,9 +28,17 @@ def node(provider, turn):
 
 @pytest.fixture
 def sshd(tmp_path, monkeypatch):
-    """A fake SSH server. The user has an empty ~/.ssh in ``tmp_path``, and no agent."""
+    """A fake SSH server. The user has an empty ~/.ssh in ``tmp_path``, and no agent.
+
+    A watched connection must be closed when the test ends. It would reconnect for minutes, and meanwhile postpone the
+    deadlines of all later tests in the process.
+    """
     (tmp_path / ".ssh").mkdir()
     monkeypatch.setenv("HOME", str(tmp_path))
     monkeypatch.delenv("SSH_AUTH_SOCK", raising=False)
     with serving() as server:
         yield server
+    for thread in threading.enumerate():
+        if thread.name == "ssh watcher":
+            thread.join(15)
+            assert not thread.is_alive(), "a connection was left open"

@@ -5,6 +5,7 @@ import signal
 import socket
 import subprocess
 import time
+from contextlib import nullcontext
 from pathlib import Path
 from unittest.mock import Mock
 
@@ -145,7 +146,7 @@ def test_an_alias_of_a_local_vm_logs_in_with_the_agent(node, tmp_path, monkeypat
 
 @pytest.mark.parametrize(("system", "result"), [("Linux aarch64", "(arm64)"), ("Darwin arm64", "use Linux")])
 def test_the_architecture_comes_from_the_host(tmp_path, monkeypatch, system, result):
-    monkeypatch.setattr(own_host, "_connect", lambda address: Mock(run=lambda command: Mock(stdout="")))
+    monkeypatch.setattr(own_host, "_connect", lambda address: nullcontext(Mock(run=lambda command: Mock(stdout=""))))
     monkeypatch.setattr(own_host, "_read_output", lambda _, *argv: system if argv[0] == "uname" else "")
     monkeypatch.setattr(own_host.disk, "explain_shortage", lambda host, needed_mib: "")
     assert result in str(OwnHostProvider(tmp_path, None, HostOptions(host="vm"), print).checks())
@@ -170,7 +171,7 @@ def test_a_signal_with_broken_output_does_not_stop_the_cleanup(tmp_path, monkeyp
     host = Mock()
     progress = Mock()
     host.run.return_value.stdout = ""
-    monkeypatch.setattr(own_host, "_connect", lambda *_: host)
+    monkeypatch.setattr(own_host, "_connect", lambda *_: nullcontext(host))
     monkeypatch.setattr(own_host, "_read_facts", lambda _: {})
     provider = OwnHostProvider(tmp_path, None, HostOptions(host="me@lab"), progress)
     with interrupt_on_signal(), open_node(provider):

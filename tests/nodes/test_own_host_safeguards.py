@@ -84,6 +84,14 @@ def test_a_host_that_cannot_be_searched_is_not_used(provider, sshd):
     with pytest.raises(NodeError, match="--dry-run"), open_node(provider):
         pytest.fail("the host must be rejected")
     assert not is_uninstalled(sshd)
+    sshd.wait_disconnected()
+
+
+def test_the_connection_is_closed_if_the_node_cannot_be_recorded(provider, sshd, tmp_path):
+    (tmp_path / "cache").write_text("not a folder")
+    with pytest.raises((LabError, OSError)), open_node(provider):
+        pytest.fail("the node must not start")
+    sshd.wait_disconnected()
 
 
 def test_the_host_is_cleaned_up_after_an_error(provider, sshd):

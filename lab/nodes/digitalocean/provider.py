@@ -9,7 +9,7 @@ import shutil
 import sys
 import time
 from collections.abc import Callable, Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, replace
 from decimal import Decimal
 from functools import cached_property, partial
@@ -237,16 +237,16 @@ class DropletProvider(folders.FolderProvider):
         cloud_name = CloudName(node_id=folders.generate_id(name[:MAX_NAME_LENGTH]), expires_s=int(expires_s))
         with folders.create_locked(self._folders, cloud_name.node_id) as folder:
             node = None
+            connection = ExitStack()
             # The monotonic clock stops while this machine sleeps, and the bill does not.
             started_s = time.time()
             try:
                 self.last_rental = make_rental(RentalState.UNCONFIRMED)
-                node = self._create(folder, cloud_name)
+                node = self._create(folder, cloud_name, connection)
                 yield replace(node, set_up=partial(_set_up, node.host, files))
             finally:
                 with uninterrupted(self._progress):
-                    if node is not None:
-                        node.host.close()
+                    connection.close()
                     if node is not None and keep():
                         folders.keep(folder, expires_s)
                         self.last_rental = make_rental(RentalState.KEPT)
@@ -264,7 +264,7 @@ class DropletProvider(folders.FolderProvider):
     def _load_resources(self, cloud_name: CloudName) -> Resources:
         return Resources(self._build_client(), cloud_name, self._folders / cloud_name.node_id / RESOURCES_FILE)
 
-    def _create(self, folder: Path, cloud_name: CloudName) -> Node:
+    def _create(self, folder: Path, cloud_name: CloudName, connection: ExitStack) -> Node:
         """Create key, tag, firewall and droplet in that order, so that the droplet is never exposed."""
         allowed = firewall.resolve_allowed_range(self._options.allow_from)
         size = self._find_size()
@@ -287,6 +287,7 @@ class DropletProvider(folders.FolderProvider):
         address = known_address(folder, ip, 22, login, host_key)
         folders.save_address(folder, address)
         host = RemoteHost(address, folder.name, advice=firewall.describe_limit(allowed, self._options.allow_from))
+        connection.callback(host.close)
         self._progress(f"{folder.name} is at {ip}; waiting for it to boot")
         _wait_for_ssh(host, allowed)
         facts = {

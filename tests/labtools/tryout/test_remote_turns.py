@@ -2,6 +2,7 @@
 
 import json
 from collections.abc import Iterator
+from contextlib import nullcontext
 from pathlib import Path
 from unittest.mock import Mock, patch
 
@@ -26,7 +27,7 @@ HOST_OUTPUT = {"uname": "Linux x86_64", "getconf": "2", "sed": "4005000", "stat"
 def machines(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
     """The mock API, and a host with 2 CPUs, 4 GiB of memory and a disk of 20 GB."""
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setattr(own_host, "_connect", lambda address: Mock(run=lambda command: Mock(stdout="")))
+    monkeypatch.setattr(own_host, "_connect", lambda address: nullcontext(Mock(run=lambda command: Mock(stdout=""))))
     monkeypatch.setattr(own_host, "_read_output", lambda host, program, *arguments: HOST_OUTPUT.get(program, ""))
     monkeypatch.setattr(own_host.disk, "explain_shortage", Mock(return_value=""))
     with cloud.serving(cloud.Cloud()) as url:

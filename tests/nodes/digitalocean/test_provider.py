@@ -240,6 +240,20 @@ def test_a_kept_droplet_that_was_deleted_elsewhere_is_left_over(tmp_path, cloud,
     assert is_empty(cloud)
 
 
+def test_the_connection_is_closed_if_the_first_command_fails(tmp_path, cloud, monkeypatch):
+    used = []
+
+    def fail(machine, command):
+        used.append(machine)
+        raise NodeError("no answer")
+
+    monkeypatch.setattr(Machine, "run", fail)
+    with pytest.raises(NodeError, match="no answer"), open_node(make(tmp_path)):
+        pytest.fail("the node must not start")
+    assert [machine.is_closed for machine in used] == [True]
+    assert is_empty(cloud)
+
+
 def test_an_ssh_timeout_points_to_the_firewall(tmp_path, cloud, monkeypatch):
     monkeypatch.setattr(Machine, "answers", False)
     with pytest.raises(NodeError, match=r"allows only 198\.51\.100\.4/32.*--allow-from"), open_node(make(tmp_path)):
