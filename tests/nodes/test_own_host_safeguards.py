@@ -89,7 +89,7 @@ def test_a_host_that_cannot_be_searched_is_not_used(provider, sshd):
 
 def test_the_connection_is_closed_if_the_node_cannot_be_recorded(provider, sshd, tmp_path):
     (tmp_path / "cache").write_text("not a folder")
-    with pytest.raises((LabError, OSError)), open_node(provider):
+    with pytest.raises(NotADirectoryError), open_node(provider):
         pytest.fail("the node must not start")
     sshd.wait_disconnected()
 
