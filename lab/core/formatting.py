@@ -1,14 +1,46 @@
-"""Formatting that all output shares: counts, sizes, wrapped text, aligned columns and JSON."""
+"""Formatting that all output shares: numbers, counts, sizes, wrapped text, aligned columns and JSON."""
 
 import json
+import math
 import textwrap
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
+from decimal import Decimal
 
 from rich.cells import cell_len, set_cell_size
 
 MIB = 1 << 20
+_GROUPED_FROM = 10_000
 
 encode_json = json.JSONEncoder(ensure_ascii=False, check_circular=False).encode
+
+
+def format_number(
+    number: float, *, digits: int = 3, decimals: int | None = None, thresholds: Collection[float] = ()
+) -> str:
+    """Format a number for people: without an exponent, with its whole part in full, and about ``digits`` digits.
+
+    ``decimals`` fixes the decimals instead. Either way, the figure gets more of them until it lies on the same side
+    of each threshold as the number does.
+
+    >>> [format_number(number) for number in (18_940_000, 1432, 206.133, 6.13281, 0.5, 0.00001234)]
+    ['18,940,000', '1432', '206', '6.13', '0.5', '0.0000123']
+    >>> format_number(0.5, decimals=2), format_number(127.96, thresholds=[128])
+    ('0.50', '127.96')
+    """
+    if isinstance(number, float) and not math.isfinite(number):
+        return str(number)
+    exact = Decimal(str(number))
+    places = max(0, digits - 1 - exact.adjusted()) if decimals is None else decimals
+    while any(_compare(round(number, places), limit) != _compare(number, limit) for limit in thresholds):
+        places += 1
+    rounded = Decimal(str(round(number, places)))
+    grouping = "," if abs(rounded) >= _GROUPED_FROM else ""
+    text = f"{rounded:z{grouping}.{places}f}"
+    return text.rstrip("0").removesuffix(".") if decimals is None and places else text
+
+
+def _compare(number: float, limit: float) -> int:
+    return (number > limit) - (number < limit)
 
 
 def count(number: float, noun: str) -> str:
@@ -18,9 +50,9 @@ def count(number: float, noun: str) -> str:
     return f"{number:{spec}} {noun}{ending}"
 
 
-def format_mib(size_bytes: float, spec: str = "g") -> str:
-    """Format a size in MiB."""
-    return f"{size_bytes / MIB:{spec}} MiB"
+def format_mib(size_bytes: float) -> str:
+    """Format a number of bytes, as in ``206 MiB`` or ``6.13 MiB``."""
+    return f"{format_number(size_bytes / MIB)} MiB"
 
 
 def format_gib(size_bytes: float) -> str:

@@ -105,4 +105,4 @@ def _show_order(order: Sequence[Candidate], workload: Workload) -> None:
 
 
 def _format_size(size: int | None) -> str:
-    return "-" if size is None else format_mib(size, ".1f")
+    return "-" if size is None else format_mib(size)
