@@ -22,7 +22,7 @@ AREAS = {
     "claims": (
         {
             f"lab.claims.{name}": ["*"]
-            for name in ("judge", "language", "expressions", "operands", "hidden", "history", "ranges")
+            for name in ("judge", "checks", "language", "expressions", "operands", "hidden", "history", "ranges")
         },
         ["tests/claims"],
     ),

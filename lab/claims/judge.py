@@ -3,32 +3,20 @@
 import json
 import re
 from collections.abc import Callable, Container, Mapping, Sequence
-from dataclasses import dataclass, replace
-from functools import cache
+from dataclasses import dataclass
 from typing import Any
 
 from lab.claims import language
-from lab.claims.absent_pods import find_absent_pods
+from lab.claims.checks import Evidence, judge_claim
 from lab.claims.language import Claim
-from lab.claims.named_pods import explain_impossible_texts
 from lab.claims.stand_ins.doubts import StandIns
-from lab.claims.stand_ins.stored import read_stand_ins, withhold_verdict
+from lab.claims.stand_ins.stored import read_stand_ins
 from lab.claims.stand_ins.written import Written
-from lab.claims.walk import Walk, list_words
-from lab.core.model import (
-    GATED_COMPONENTS,
-    PRIMARY_COMPONENTS,
-    AbsentPod,
-    Cell,
-    Judgement,
-    LabError,
-    Missing,
-    Verdict,
-)
+from lab.core.model import GATED_COMPONENTS, PRIMARY_COMPONENTS, Cell, Judgement, LabError, Missing
 from lab.core.version import Version
 from lab.kubernetes.node_facts import UNKNOWN_GATES, parse_feature_gates, parse_kubelet_version, require_gate
 from lab.rules import qos
-from lab.stages.common.contract import Disturbance, Stage
+from lab.stages.common.contract import Stage
 
 PROBLEM = "problem.txt"
 """The raw file that explains why collection ended early."""
@@ -36,7 +24,6 @@ PAUSES = "pauses.json"
 """The raw file that exists if the run was paused during the stage. No value of such an attempt is valid."""
 VALID_STEPS = "valid-steps.txt"
 """The raw file with the number of steps that count. It exists if a component exited or the connection was lost."""
-LATER = "the claim was written in this form after the measurement: measure again"
 
 MALFORMED = (ArithmeticError, AttributeError, LookupError, RecursionError, TypeError, ValueError)
 """The errors that unexpected output causes in a parser, such as a list in place of an object."""
@@ -71,7 +58,10 @@ def judge(
     later: Container[str] = (),
     find_written: Callable[[], Written] = Written,
 ) -> Judged:
-    """Parse and judge the raw output of an attempt. Claims written ``later`` than the measurement are UNKNOWN."""
+    """Parse and judge the raw output of an attempt. ``later`` has the claims that were written after it.
+
+    :mod:`lab.claims.checks` has all reasons for which a claim whose values were measured is UNKNOWN.
+    """
     collection_error = raw.get(PROBLEM, "").strip()
     observation = None
     parse_error = ""
@@ -86,47 +76,24 @@ def judge(
     cause = problem
     if view is not None and not problem:
         cause = stage.explain_missing(observation)
-    disturbance = None if view is None else stage.find_disturbance(observation)
-    other_views = [stage.view(other) for other in disturbance.alternatives] if disturbance else []
     of_stage = [claim for claim in claims if claim.stage == stage.name]
-    claimed = {claim.stage for claim in claims}
     stand_ins = read_stand_ins(stage, raw, observation, find_written()) if of_stage and view is not None else None
-    shape = stage.record.describe({})
-    measured = None if view is None else stage.use.read_pods(raw, view)
-    read_absences = cache(lambda: stage.use.read_absences(raw, observation))
-    read_containers = cache(lambda: stage.use.read_containers(raw))
-    judgements = []
-    for claim in of_stage:
-        if not language.applies(claim, cell):
-            continue
-        walk = Walk(claim, shape)
-        if claim.id in later:
-            judgements.append(language.judge(claim, cell, None, LATER))
-        elif walk.unknown_choices:
-            judgements.append(language.judge(claim, cell, None, _join_reasons(walk.unknown_choices)))
-        else:
-            judgement = language.judge(claim, cell, view, cause)
-            if view is not None and judgement.verdict is not Verdict.UNKNOWN:
-                mentions = walk.mentions
-                error = explain_impossible_texts(
-                    claim, mentions, judgement, cell, stage, view, measured, read_containers
-                )
-                if error:
-                    judgement = replace(judgement, verdict=Verdict.UNKNOWN, reason=error)
-                else:
-                    absent = find_absent_pods(judgement.reads, mentions, list_words(claim), view, read_absences())
-                    judgement = _allow_for_absences(judgement, *absent)
-            if disturbance:
-                verdicts = {language.judge(claim, cell, other).verdict for other in other_views}
-                judgement = _allow_for(disturbance, judgement, verdicts)
-            if stand_ins:
-                judgement = withhold_verdict(judgement, claim, walk.reads, stand_ins, claimed)
-            judgements.append(judgement)
+    evidence = Evidence(
+        stage=stage,
+        cell=cell,
+        raw=raw,
+        observation=observation,
+        view=view,
+        cause=cause,
+        stand_ins=stand_ins,
+        later_claims=later,
+        claimed_stages={claim.stage for claim in claims},
+    )
     return Judged(
         observation=observation,
         view=view,
         problem=problem,
-        judgements=tuple(judgements),
+        judgements=tuple(judge_claim(claim, evidence) for claim in of_stage if language.applies(claim, cell)),
         cause=cause,
         stand_ins=stand_ins,
         decided_effects=frozenset(
@@ -137,42 +104,9 @@ def judge(
     )
 
 
-def _allow_for_absences(judgement: Judgement, sought: Sequence[AbsentPod], others: Sequence[AbsentPod]) -> Judgement:
-    """A pod that did not run has not survived. One that never started has not failed in any other way either."""
-    if any(pod.is_unstarted or judgement.verdict is Verdict.HELD for pod in sought):
-        reason = _join_reasons([pod.describe() for pod in sought])
-        return replace(judgement, verdict=Verdict.UNKNOWN, reason=reason, absent_pods=tuple(sought))
-    pods = (*sought, *others)
-    return add_warning(replace(judgement, absent_pods=pods), _join_reasons([pod.describe() for pod in pods]))
-
-
-def _allow_for(disturbance: Disturbance, judgement: Judgement, verdicts: set[Verdict]) -> Judgement:
-    """Keep the verdict if all ``verdicts`` that are possible without the disturbance are the same, or all pass."""
-    if judgement.verdict is Verdict.UNKNOWN:
-        return judgement
-    is_certain = verdicts == {judgement.verdict}
-    if is_certain:
-        warning = f"{disturbance.cause}, which changes the values but not this verdict"
-        return add_warning(judgement, warning) if disturbance.is_severe else judgement
-    warning = f"{disturbance.cause}, which can decide this claim: {disturbance.remedy}"
-    always_passes = {judgement.verdict, *verdicts} <= {Verdict.HELD, Verdict.MISSED}
-    if always_passes:
-        return add_warning(judgement, warning)
-    return replace(judgement, verdict=Verdict.UNKNOWN, reason=warning)
-
-
 def _join_reasons(reasons: Sequence[str]) -> str:
     distinct = dict.fromkeys(reasons)
     return "; ".join(reason for reason in distinct if reason)
-
-
-def add_warning(judgement: Judgement, warning: str) -> Judgement:
-    """Return a verdict with a further warning, if that is not empty."""
-    if not warning:
-        return judgement
-    return replace(
-        judgement, warning=_join_reasons([warning, judgement.warning]), reason=f"warning: {warning}; {judgement.reason}"
-    )
 
 
 def _try_read(stage: Stage, read: Callable[[Any], Any], source: Any, collection_error: str) -> tuple[Any | None, str]:

@@ -10,7 +10,7 @@ from lab.claims.expressions import compile_expression
 from lab.claims.hidden import Undecided
 from lab.claims.language import Claim
 from lab.claims.walk import Mention
-from lab.core.model import Cell, Judgement
+from lab.core.model import Cell, Doubt, DoubtKind, Judgement
 from lab.core.reads import Read
 from lab.experiment.schema import NODE
 from lab.stages.common.contract import Stage
@@ -19,7 +19,7 @@ VICTIM_LISTS = ("evicted", "ranked", "preempted", "killed", "killed_containers")
 _UNDECIDED = "undecided"
 
 
-def explain_impossible_texts(
+def find_impossible_texts(
     claim: Claim,
     mentions: Sequence[Mention],
     judgement: Judgement,
@@ -28,12 +28,12 @@ def explain_impossible_texts(
     view: Mapping[str, Any],
     measured: Collection[str] | None,
     read_entries: Callable[[], Collection[str]],
-) -> str:
-    """Return an error message if a verdict rests on a comparison with a pod or container that no list can have."""
+) -> list[Doubt]:
+    """Return doubts if a verdict rests on a comparison with a pod or container that no list can have."""
 
-    def explain(mentions: Sequence[Mention]) -> str:
-        error = _explain_unknown_pods(mentions, stage, view, measured)
-        return error or _explain_unknown_containers(mentions, view, measured or (), read_entries)
+    def explain(mentions: Sequence[Mention]) -> list[Doubt]:
+        doubts = _explain_unknown_pods(mentions, stage, view, measured)
+        return doubts or _explain_unknown_containers(mentions, view, measured or (), read_entries)
 
     if impossible := [mention for mention in mentions if explain([mention])]:
         comparisons = {mention.comparison for mention in impossible}
@@ -63,18 +63,18 @@ def _suspend(node: ast.expr, comparisons: Collection[ast.AST | None]) -> str:
 
 def _explain_unknown_pods(
     mentions: Sequence[Mention], stage: Stage, view: Mapping[str, Any], measured: Collection[str] | None
-) -> str:
+) -> list[Doubt]:
     """Say which pods of a claim the stage did not have, or calls otherwise. Such a name is in no list."""
     unknown = []
     for mention in mentions:
         if mention.is_pod and measured is not None and name_pod(mention.text, mention.lists) not in measured:
             unknown.append(mention.text)
         if spelling := _find_other_spelling(mention, view):
-            return f"{mention.lists[0].name} has {spelling!r}: write that in place of {mention.text!r}"
+            return _doubt(f"{mention.lists[0].name} has {spelling!r}", f"write that in place of {mention.text!r}")
     if not unknown:
-        return ""
+        return []
     remedy = f"correct the claim, or add the pod to {stage.pod_list} in cases.toml"
-    return f"the {stage.name} stage measured no pod {' or '.join(dict.fromkeys(unknown))}: {remedy}"
+    return _doubt(f"the {stage.name} stage measured no pod {' or '.join(dict.fromkeys(unknown))}", remedy)
 
 
 def _explain_unknown_containers(
@@ -82,32 +82,38 @@ def _explain_unknown_containers(
     view: Mapping[str, Any],
     measured: Collection[str],
     read_entries: Callable[[], Collection[str]],
-) -> str:
+) -> list[Doubt]:
     """Say which texts of a claim ``killed_containers`` cannot have. ``read_entries`` returns those that it can."""
-    errors = []
+    doubts = []
     for mention in mentions:
         if mention.is_container and mention.text not in _list_recorded(mention, view):
-            errors.append(_explain_entry(mention.text, read_entries(), measured))
-    return "; ".join(dict.fromkeys(filter(None, errors)))
+            doubts += _explain_entry(mention.text, read_entries(), measured)
+    return doubts
 
 
-def _explain_entry(text: str, entries: Collection[str], measured: Collection[str]) -> str:
-    """Return what is wrong with a text such as ``proxy``, ``web/envoy`` or ``wbe/proxy``, or an empty string."""
+def _explain_entry(text: str, entries: Collection[str], measured: Collection[str]) -> list[Doubt]:
+    """Return what is wrong with a text such as ``proxy``, ``web/envoy`` or ``wbe/proxy``, if anything."""
     if text in entries:
-        return ""
+        return []
     problem = f"killed_containers cannot have {text!r}"
     *_, pod, container = ["", *text.split("/")]
     if not pod:
         similar = [entry for entry in entries if text in entry.split("/")[-2:]]
-        return f"{problem}: write {_join_entries(similar) or 'POD/CONTAINER'}"
+        return _doubt(problem, f"write {_join_entries(similar) or 'POD/CONTAINER'}")
     # The name of a static pod ends with that of its node.
     of_pod = [entry for entry in entries if entry.split("/")[-2:-1] in ([pod], [f"{pod}-{NODE}"])]
     if not of_pod:
         # Only a pod that a snapshot has listed shows its containers.
-        return "" if pod in measured else f"{problem}, because the stage measured no pod {pod}: correct the claim"
+        if pod in measured:
+            return []
+        return _doubt(f"{problem}, because the stage measured no pod {pod}", "correct the claim")
     if same := [entry for entry in of_pod if entry.endswith(f"/{container}")]:
-        return f"{problem}: write {_join_entries(same)}"
-    return f"{problem}, because pod {pod} has no container {container}: write {_join_entries(of_pod)}"
+        return _doubt(problem, f"write {_join_entries(same)}")
+    return _doubt(f"{problem}, because pod {pod} has no container {container}", f"write {_join_entries(of_pod)}")
+
+
+def _doubt(cause: str, remedy: str) -> list[Doubt]:
+    return [Doubt(kind=DoubtKind.IMPOSSIBLE_TEXT, cause=cause, remedy=remedy)]
 
 
 def _join_entries(entries: Iterable[str]) -> str:

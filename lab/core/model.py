@@ -319,6 +319,36 @@ class AbsentPod:
         return f"{text}: {self.reason}" if with_reason else text
 
 
+class DoubtKind(enum.Enum):
+    """The check of :mod:`lab.claims.checks` that raised a doubt, in the order in which the checks run."""
+
+    LATER_CLAIM = enum.auto()
+    UNKNOWN_CHOICE = enum.auto()
+    IMPOSSIBLE_TEXT = enum.auto()
+    ABSENT_POD = enum.auto()
+    DISTURBANCE = enum.auto()
+    STAND_IN = enum.auto()
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Doubt:
+    """A reason not to trust a verdict. If it ``withholds`` the verdict, that is UNKNOWN; otherwise it is a warning."""
+
+    kind: DoubtKind
+    cause: str
+    remedy: str = ""
+    withholds: bool = True
+    pod: AbsentPod | None = None
+    decided: tuple[Read, ...] = field(default=(), compare=False)
+    """The values that a stand-in decides."""
+
+
+def describe_doubts(doubts: Iterable[Doubt]) -> str:
+    """Return ``cause: remedy`` for each doubt, separated by semicolons."""
+    clauses = (f"{doubt.cause}: {doubt.remedy}" if doubt.remedy else doubt.cause for doubt in doubts)
+    return "; ".join(dict.fromkeys(clauses))
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Judgement:
     """One claim judged against one attempt. A ``warning`` is also the start of the ``reason``."""
@@ -328,16 +358,31 @@ class Judgement:
     reason: str
     claim_digest: str
     warning: str = ""
-    absent_pods: tuple[AbsentPod, ...] = ()
-    """The pods whose texts are a part of the ``reason``."""
+    doubts: tuple[Doubt, ...] = ()
     reads: tuple[Read, ...] = field(default=(), compare=False)
     """The measured values on which the verdict rests."""
     measured: str = field(default="", compare=False)
     """Those values as the end of a sentence, such as ``; found pods.web.phase='Running'``."""
-    stand_in: str = ""
-    """Which stand-ins make the verdict UNKNOWN, with the remedies. It is also the start of the ``reason``."""
-    decided: tuple[Read, ...] = field(default=(), compare=False)
-    """The values that those stand-ins decide."""
+
+    @property
+    def withheld_by(self) -> Doubt | None:
+        """The doubt that made the verdict UNKNOWN. None also if the claim's expressions gave no answer."""
+        return next((doubt for doubt in self.doubts if doubt.withholds), None)
+
+    @property
+    def absent_pods(self) -> tuple[AbsentPod, ...]:
+        """The pods that the claim is about, although they did not run."""
+        return tuple(doubt.pod for doubt in self.doubts if doubt.pod)
+
+    @property
+    def stand_in(self) -> str:
+        """Which stand-ins make the verdict UNKNOWN, with the remedies. It is also the start of the ``reason``."""
+        return describe_doubts(doubt for doubt in self.doubts if doubt.kind is DoubtKind.STAND_IN)
+
+    @property
+    def decided(self) -> tuple[Read, ...]:
+        """The values that those stand-ins decide."""
+        return tuple(dict.fromkeys(read for doubt in self.doubts for read in doubt.decided))
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

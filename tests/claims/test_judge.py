@@ -8,7 +8,7 @@ import pytest
 
 from lab.claims import judge as judging
 from lab.claims.language import Claim, parse_claims
-from lab.core.model import PRIMARY_COMPONENTS, Cell, Gate, Missing, ParseError
+from lab.core.model import PRIMARY_COMPONENTS, Cell, DoubtKind, Gate, Missing, ParseError
 from lab.stages import by_name, qos_class
 from lab.stages.common.contract import Stage
 from lab.stages.common.values.declarations import Field, Record
@@ -73,7 +73,17 @@ def test_a_claim_written_after_the_measurement_is_unknown():
     raw = {**COMPONENT_FILES, "number.txt": "3"}
     early, late = judging.judge(stage(), CELL, raw, [claim("early"), claim("late")], later={"late"}).judgements
 
-    assert (early.verdict, late.verdict, late.reason) == ("HELD", "UNKNOWN", judging.LATER)
+    assert (early.verdict, early.withheld_by) == ("HELD", None)
+    assert (late.verdict, late.withheld_by.kind) == ("UNKNOWN", DoubtKind.LATER_CLAIM)
+    assert late.reason == "the claim was written in this form after the measurement: measure again"
+
+
+def test_a_missing_value_is_no_doubt_but_a_later_claim_is_named_before_it():
+    raw = {**COMPONENT_FILES, "number.txt": "x"}
+    early, late = judging.judge(stage(), CELL, raw, [claim("early"), claim("late")], later={"late"}).judgements
+
+    assert (early.verdict, early.doubts) == ("UNKNOWN", ())
+    assert late.withheld_by.kind is DoubtKind.LATER_CLAIM
 
 
 def test_only_claims_of_the_stage_and_for_the_cell_are_judged():

@@ -8,7 +8,16 @@ import pytest
 
 from lab import stages
 from lab.cli.main import main
-from lab.core.model import EXIT_LEFT_BEHIND, EXIT_NODE, EXIT_OK, EXIT_USAGE, CleanupError, NodeError, Verdict
+from lab.core.model import (
+    EXIT_LEFT_BEHIND,
+    EXIT_NODE,
+    EXIT_OK,
+    EXIT_USAGE,
+    CleanupError,
+    Doubt,
+    DoubtKind,
+    NodeError,
+)
 from tests.cli.conftest import CLAIM, UNFIXED_TEXTS
 
 RELEASES = [f"v1.37.{patch}" for patch in range(8, 13)]
@@ -34,10 +43,8 @@ def test_releases_are_searched_in_version_order(bisect, node, capfd, flags):
 
 
 def test_a_verdict_that_rests_on_a_stand_in_stops_the_search(bisect, capfd, monkeypatch):
-    def withhold(judgement, *arguments):
-        return replace(judgement, verdict=Verdict.UNKNOWN, stand_in="the lab replaces the program")
-
-    monkeypatch.setattr("lab.claims.judge.withhold_verdict", withhold)
+    doubt = Doubt(kind=DoubtKind.STAND_IN, cause="the lab replaces the program")
+    monkeypatch.setattr("lab.claims.checks.find_stand_in_doubts", lambda *arguments: [doubt])
     assert main(bisect) == EXIT_USAGE
     assert "warning: the lab replaces the program" in capfd.readouterr().err
 

@@ -23,7 +23,7 @@ from lab.stages.common.pod_use import Addition
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Doubt:
+class DecidedValue:
     """A stand-in decides a value that a claim reads."""
 
     decision: Decision
@@ -45,9 +45,9 @@ class StandIns:
     stage_additions: Sequence[Addition] = ()
     read_states: Callable[[], States] = dict
 
-    def find_doubts(self, reads: Iterable[Read]) -> list[Doubt]:
+    def find_doubts(self, reads: Iterable[Read]) -> list[DecidedValue]:
         """Return each reason why a cluster may give another value."""
-        doubts: list[Doubt] = []
+        doubts: list[DecidedValue] = []
         if self.pods or self._additions:
             for read in dict.fromkeys(reads):
                 for moment in self._list_moments(read):
@@ -80,23 +80,23 @@ class StandIns:
     def _list_moments(self, read: Read) -> list[str | None]:
         return [read.step] if read.step else [*self._states] or [None]
 
-    def _find_at(self, read: Read, moment: str | None) -> Iterator[Doubt]:
+    def _find_at(self, read: Read, moment: str | None) -> Iterator[DecidedValue]:
         for source in trace(replace(read, step=moment), self._tables.get(moment, {}), self._states.get(str(moment))):
             yield from self._find_declared(read, source)
             for shortfall in kept_out.list_shortfalls(source, self.written, self._tables, self._states):
                 yield from self._inherit(read, shortfall)
 
-    def _find_declared(self, read: Read, source: Read) -> Iterator[Doubt]:
+    def _find_declared(self, read: Read, source: Read) -> Iterator[DecidedValue]:
         state = self._states.get(str(source.step))
         for addition in self._additions:
             for pod in _list_decided(addition, source, state):
-                yield Doubt(decision=addition.decision, read=read, pod=pod)
+                yield DecidedValue(decision=addition.decision, read=read, pod=pod)
         for name in self._list_subjects(source, self._tables.get(source.step, {}), state):
             yield from self._find_in_pod(name, read, source, state)
 
-    def _inherit(self, read: Read, shortfall: kept_out.Shortfall) -> list[Doubt]:
+    def _inherit(self, read: Read, shortfall: kept_out.Shortfall) -> list[DecidedValue]:
         """Return the doubts about the pods that took the room of another, if that would fit without them."""
-        doubts: list[Doubt] = []
+        doubts: list[DecidedValue] = []
         for name in shortfall.holders:
             doubts += self._find_declared(read, Read(owner="pod", name=shortfall.room, step=shortfall.step, pod=name))
         return doubts if shortfall.ends_without({doubt.pod for doubt in doubts} & shortfall.holders.keys()) else []
@@ -112,7 +112,7 @@ class StandIns:
             names = (source.pod, source.pod.removesuffix(f"-{NODE}"))
         return [name for name in dict.fromkeys(names) if name in self.pods]
 
-    def _find_in_pod(self, name: str, read: Read, source: Read, state: ClusterState | None) -> Iterator[Doubt]:
+    def _find_in_pod(self, name: str, read: Read, source: Read, state: ClusterState | None) -> Iterator[DecidedValue]:
         pod_state = PodState() if state is None else state.pods.get(name) or state.pods.get(f"{name}-{NODE}")
         if pod_state is None:
             return
@@ -126,7 +126,7 @@ class StandIns:
                 is_whole_pod = deciding == pod.container_names
                 for container in deciding:
                     if _depends_on(source, container, decision, pod):
-                        yield Doubt(
+                        yield DecidedValue(
                             decision=decision, read=read, pod=name, container=container, is_whole_pod=is_whole_pod
                         )
 

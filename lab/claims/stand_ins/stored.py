@@ -1,4 +1,4 @@
-"""Read the stand-ins of an attempt, and make the verdicts that rest on them UNKNOWN."""
+"""Read the stand-ins of an attempt, and find those on which a verdict rests."""
 
 import json
 from collections.abc import Collection, Sequence
@@ -11,7 +11,7 @@ from lab.claims.stand_ins.wording import explain
 from lab.claims.stand_ins.workloads import FAILED
 from lab.claims.stand_ins.written import Written
 from lab.claims.walk import list_words
-from lab.core.model import Judgement, Raw, Verdict
+from lab.core.model import Doubt, Judgement, Raw
 from lab.core.reads import Read
 from lab.stages.common.admissions.records import read_edited_pods
 from lab.stages.common.contract import Stage
@@ -28,31 +28,18 @@ def read_stand_ins(stage: Stage, raw: Raw, observation: Any, written: Written) -
     )
 
 
-def withhold_verdict(
+def find_stand_in_doubts(
     judgement: Judgement, claim: Claim, possible: Sequence[Read], stand_ins: StandIns, claimed: Collection[str]
-) -> Judgement:
-    """Return UNKNOWN in place of a verdict that has read a value which a stand-in decides.
+) -> list[Doubt]:
+    """Return the doubts about a verdict that has read a value which a stand-in decides.
 
     ``possible`` has all that the claim may read. ``claimed`` are the stages that CLAIM.md has claims for.
     """
-    if judgement.verdict is Verdict.UNKNOWN:
-        return judgement
     reads = [*judgement.reads, *_select_counted(possible, judgement.reads)]
     # That a pod has failed stays a fact after a controller would have replaced it. That it does not run is none.
     if FAILED in list_words(replace(claim, falsify="False")):
         reads = [replace(read, item=FAILED) if read.value == "pod.phase" else read for read in reads]
-    doubts = stand_ins.find_doubts(reads)
-    if not doubts:
-        return judgement
-    text = explain(doubts, stand_ins, claimed)
-    return replace(
-        judgement,
-        verdict=Verdict.UNKNOWN,
-        reason=f"{text}{judgement.measured}",
-        warning="",
-        stand_in=text,
-        decided=tuple(dict.fromkeys(doubt.read for doubt in doubts)),
-    )
+    return explain(stand_ins.find_doubts(reads), stand_ins, claimed)
 
 
 def _select_counted(possible: Sequence[Read], reads: Sequence[Read]) -> list[Read]:

@@ -4,8 +4,9 @@ import json
 import re
 from collections.abc import Collection, Sequence
 
-from lab.claims.stand_ins.doubts import Doubt, StandIns
+from lab.claims.stand_ins.doubts import DecidedValue, StandIns
 from lab.core.formatting import group_pairs, join_with_and
+from lab.core.model import Doubt, DoubtKind
 from lab.experiment.isolation import find_node_access
 from lab.experiment.substitution.decisions import ONLY_A_CLUSTER, USE_REAL_IMAGES
 from lab.stages import WORKLOAD_STAGES
@@ -14,28 +15,30 @@ _BARE_KEY = re.compile(r"[\w-]+", re.ASCII)
 _MAX_LISTED = 8
 
 
-def explain(doubts: Sequence[Doubt], stand_ins: StandIns, claimed: Collection[str]) -> str:
-    """Return a clause for each remedy. ``claimed`` are the stages that CLAIM.md has claims for."""
+def explain(doubts: Sequence[DecidedValue], stand_ins: StandIns, claimed: Collection[str]) -> list[Doubt]:
+    """Return one doubt for each remedy. ``claimed`` are the stages that CLAIM.md has claims for."""
     by_remedy = group_pairs((_choose_remedy(doubt, stand_ins, claimed), doubt) for doubt in doubts)
-    clauses = []
+    explained = []
     for remedy, members in sorted(by_remedy.items()):
         subjects = group_pairs((doubt.decision.action, _name_subject(doubt)) for doubt in members)
         actions = [action.replace("{pods}", _abbreviate(sorted(set(names)))) for action, names in subjects.items()]
         names = ", ".join(sorted({doubt.read.name for doubt in members}))
-        clause = f"the lab {' and '.join(actions)}, which can decide {names}: {remedy}"
+        cause = f"the lab {' and '.join(actions)}, which can decide {names}"
+        advice = remedy
         if all(doubt.decision.ends_with_load for doubt in members):
             by_load = group_pairs((_choose_load(doubt, stand_ins), doubt) for doubt in members)
             offers = [f"{load} under {_name_tables(group, stand_ins)}" for load, group in by_load.items()]
-            clause += f". To assume instead {', and '.join(offers)}"
-        clauses.append(clause)
-    return "; ".join(clauses)
+            advice += f". To assume instead {', and '.join(offers)}"
+        decided = tuple(doubt.read for doubt in members)
+        explained.append(Doubt(kind=DoubtKind.STAND_IN, cause=cause, remedy=advice, decided=decided))
+    return explained
 
 
-def _name_subject(doubt: Doubt) -> str:
+def _name_subject(doubt: DecidedValue) -> str:
     return doubt.pod if doubt.is_whole_pod else f"{doubt.pod}/{doubt.container}"
 
 
-def _choose_remedy(doubt: Doubt, stand_ins: StandIns, claimed: Collection[str]) -> str:
+def _choose_remedy(doubt: DecidedValue, stand_ins: StandIns, claimed: Collection[str]) -> str:
     """Return the remedy in a form that the plan accepts."""
     if doubt.decision.remedy != USE_REAL_IMAGES:
         return doubt.decision.remedy
@@ -53,14 +56,14 @@ def _choose_remedy(doubt: Doubt, stand_ins: StandIns, claimed: Collection[str]) 
     return f"{USE_REAL_IMAGES}, in an experiment of its own {', and '.join(conditions)}"
 
 
-def _choose_load(doubt: Doubt, stand_ins: StandIns) -> str:
+def _choose_load(doubt: DecidedValue, stand_ins: StandIns) -> str:
     """Return the assumption that fits a container. A Job whose program idled would never succeed."""
     if stand_ins.pods[doubt.pod].runs_to_completion(doubt.container):
         return "that the program completes, add lives_s = 1"
     return "that the program idles, add busy = 0"
 
 
-def _name_tables(doubts: Sequence[Doubt], stand_ins: StandIns) -> str:
+def _name_tables(doubts: Sequence[DecidedValue], stand_ins: StandIns) -> str:
     """Return the tables of cases.toml that have the loads of the containers."""
     tables = []
     for doubt in doubts:

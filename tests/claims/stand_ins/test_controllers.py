@@ -7,9 +7,9 @@ import pytest
 
 from lab.claims.language import Claim
 from lab.claims.stand_ins.planned import plan_stand_ins
-from lab.claims.stand_ins.stored import withhold_verdict
+from lab.claims.stand_ins.stored import find_stand_in_doubts
 from lab.claims.walk import Walk
-from lab.core.model import Judgement, Verdict
+from lab.core.model import Judgement, Verdict, describe_doubts
 from lab.core.reads import Read
 from lab.parsers.kubelet_log import find_pressure_s
 from lab.runner.claim_check import list_warnings
@@ -91,7 +91,8 @@ def doubt(tmp_path):
         claim = build_claim(expression)
         reads = Walk(claim, STAGE.record.describe({})).reads
         held = Judgement(claim="c", claim_digest="", verdict=Verdict.HELD, reason="", reads=tuple(reads))
-        return withhold_verdict(held, claim, reads, replace(planned, read_states=lambda: states), ["steps"]).stand_in
+        stand_ins = replace(planned, read_states=lambda: states)
+        return describe_doubts(find_stand_in_doubts(held, claim, reads, stand_ins, ["steps"]))
 
     return doubt
 

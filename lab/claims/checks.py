@@ -1,0 +1,150 @@
+"""Decide whether the result of a claim's expressions can be trusted. :func:`judge_claim` runs six checks in order."""
+
+from collections.abc import Callable, Collection, Container, Mapping, Sequence
+from dataclasses import dataclass, replace
+from functools import cached_property
+from typing import Any
+
+from lab.claims import language
+from lab.claims.absent_pods import find_absent_pods
+from lab.claims.language import Claim
+from lab.claims.named_pods import find_impossible_texts
+from lab.claims.stand_ins.doubts import StandIns
+from lab.claims.stand_ins.stored import find_stand_in_doubts
+from lab.claims.walk import Walk, list_words
+from lab.core.model import Cell, Doubt, DoubtKind, Judgement, Raw, Verdict, describe_doubts
+from lab.stages.common.contract import Disturbance, Stage
+from lab.stages.common.pod_use import Absences
+from lab.stages.common.values.declarations import Shape
+
+LATER = Doubt(
+    kind=DoubtKind.LATER_CLAIM, cause="the claim was written in this form after the measurement", remedy="measure again"
+)
+
+
+@dataclass(frozen=True, kw_only=True)
+class Evidence:
+    """One attempt, as the checks see it. ``view`` is None if its raw output is unusable, and ``cause`` says why."""
+
+    stage: Stage
+    cell: Cell
+    raw: Raw
+    observation: Any
+    view: Mapping[str, Any] | None
+    cause: str
+    stand_ins: StandIns | None
+    later_claims: Container[str]
+    claimed_stages: Collection[str]
+
+    @cached_property
+    def shape(self) -> Mapping[str, Shape]:
+        """The names that a claim about this stage can read."""
+        return self.stage.record.describe({})
+
+    @cached_property
+    def measured_pods(self) -> Collection[str] | None:
+        """The names of the attempt's pods, if the stage records them."""
+        return self.stage.use.read_pods(self.raw, self.view or {})
+
+    @cached_property
+    def containers(self) -> Collection[str]:
+        """All entries that ``killed_containers`` can have, such as ``web/proxy``."""
+        return self.stage.use.read_containers(self.raw)
+
+    @cached_property
+    def absences(self) -> Absences:
+        """The pods that did not run, by step."""
+        return self.stage.use.read_absences(self.raw, self.observation)
+
+    @cached_property
+    def disturbance(self) -> Disturbance | None:
+        """What changed the values from outside the node, such as CPU steal time."""
+        return self.stage.find_disturbance(self.observation)
+
+    @cached_property
+    def undisturbed_views(self) -> list[Mapping[str, Any]]:
+        """Estimates of what the stage would have measured without that disturbance."""
+        return [self.stage.view(other) for other in self.disturbance.alternatives] if self.disturbance else []
+
+
+type _Check = Callable[[Claim, Walk, Judgement, Evidence], Sequence[Doubt]]
+
+
+def judge_claim(claim: Claim, evidence: Evidence) -> Judgement:
+    """Evaluate a claim, and run the checks. A doubt either adds a warning, or withholds the verdict and ends them."""
+    walk = Walk(claim, evidence.shape)
+    judgement = language.judge(claim, evidence.cell, evidence.view, evidence.cause)
+    checks: list[_Check] = [_check_later_claim, _check_unknown_choices]
+    if judgement.verdict is not Verdict.UNKNOWN:
+        checks += [_check_impossible_texts, _check_absent_pods, _check_disturbance, _check_stand_ins]
+    for check in checks:
+        doubts = check(claim, walk, judgement, evidence)
+        judgement = replace(judgement, doubts=(*judgement.doubts, *doubts))
+        text = describe_doubts(doubts)
+        if judgement.withheld_by:
+            measured = judgement.measured if judgement.stand_in else ""
+            return replace(judgement, verdict=Verdict.UNKNOWN, reason=f"{text}{measured}", warning="")
+        judgement = add_warning(judgement, text)
+    return judgement
+
+
+def add_warning(judgement: Judgement, warning: str) -> Judgement:
+    """Return a verdict with a further warning, if that is not empty."""
+    if not warning:
+        return judgement
+    warnings = "; ".join(filter(None, [warning, judgement.warning]))
+    return replace(judgement, warning=warnings, reason=f"warning: {warning}; {judgement.reason}")
+
+
+def _check_later_claim(claim: Claim, walk: Walk, judgement: Judgement, evidence: Evidence) -> list[Doubt]:
+    """A claim that was written after the measurement predicts nothing."""
+    return [LATER] if claim.id in evidence.later_claims else []
+
+
+def _check_unknown_choices(claim: Claim, walk: Walk, judgement: Judgement, evidence: Evidence) -> list[Doubt]:
+    """A misspelt word, as in ``'restartd' not in events``, is absent whatever happens."""
+    return [Doubt(kind=DoubtKind.UNKNOWN_CHOICE, cause=error) for error in walk.unknown_choices]
+
+
+def _check_impossible_texts(claim: Claim, walk: Walk, judgement: Judgement, evidence: Evidence) -> list[Doubt]:
+    """A pod or container that the stage did not have is in no list of victims."""
+    return find_impossible_texts(
+        claim,
+        walk.mentions,
+        judgement,
+        evidence.cell,
+        evidence.stage,
+        evidence.view or {},
+        evidence.measured_pods,
+        lambda: evidence.containers,
+    )
+
+
+def _check_absent_pods(claim: Claim, walk: Walk, judgement: Judgement, evidence: Evidence) -> list[Doubt]:
+    """A pod that did not run has not survived. One that never started has not failed in any other way either."""
+    view = evidence.view or {}
+    sought, others = find_absent_pods(judgement.reads, walk.mentions, list_words(claim), view, evidence.absences)
+    withholds = any(pod.is_unstarted or judgement.verdict is Verdict.HELD for pod in sought)
+    pods = sought if withholds else [*sought, *others]
+    return [Doubt(kind=DoubtKind.ABSENT_POD, cause=pod.describe(), withholds=withholds, pod=pod) for pod in pods]
+
+
+def _check_disturbance(claim: Claim, walk: Walk, judgement: Judgement, evidence: Evidence) -> list[Doubt]:
+    """A verdict stands if it is the same on all estimates of an undisturbed node, or if all of them pass."""
+    disturbance = evidence.disturbance
+    if disturbance is None:
+        return []
+    verdicts = {language.judge(claim, evidence.cell, view).verdict for view in evidence.undisturbed_views}
+    if verdicts == {judgement.verdict}:
+        cause = f"{disturbance.cause}, which changes the values but not this verdict"
+        return [Doubt(kind=DoubtKind.DISTURBANCE, cause=cause, withholds=False)] if disturbance.is_severe else []
+    always_passes = {judgement.verdict, *verdicts} <= {Verdict.HELD, Verdict.MISSED}
+    cause = f"{disturbance.cause}, which can decide this claim"
+    return [Doubt(kind=DoubtKind.DISTURBANCE, cause=cause, remedy=disturbance.remedy, withholds=not always_passes)]
+
+
+def _check_stand_ins(claim: Claim, walk: Walk, judgement: Judgement, evidence: Evidence) -> list[Doubt]:
+    """A value that depends on a change by the lab, such as a replaced image, says nothing about a cluster."""
+    if evidence.stand_ins is None:
+        return []
+    return find_stand_in_doubts(judgement, claim, walk.reads, evidence.stand_ins, evidence.claimed_stages)
