@@ -40,15 +40,30 @@ def attempts(experiment) -> list[Attempt]:
     return stored
 
 
-@pytest.mark.matrix("bundled", "swap")
-def test_the_summary_is_current_in_a_copy_with_a_single_commit(experiment, tmp_path, capfd):
+@pytest.fixture
+def copy(experiment, tmp_path) -> Path:
+    """The experiment in a repository with a single commit."""
     copy = tmp_path / experiment.name
     folders = ("manifests", "results") if experiment == ROOT else (".",)
     for name in folders:
         shutil.copytree(experiment / name, copy / name, ignore=shutil.ignore_patterns("_smoke"))
     shutil.copy(experiment / "CLAIM.md", copy)
     Repository(copy).squash(4_000_000_000)
+    return copy
 
+
+@pytest.mark.matrix("bundled", "cure")
+def test_the_summary_of_a_later_release_leaves_a_clean_clone_clean(copy, monkeypatch):
+    for module in ("check", "chart_files"):
+        monkeypatch.setattr(f"lab.report.summary.{module}.__version__", "99.0.0")
+
+    assert main(["summary", str(copy)]) == 0
+
+    assert history.run_git(copy, "status", "--porcelain", "--ignored") == ""
+
+
+@pytest.mark.matrix("bundled", "swap")
+def test_the_summary_is_current_in_a_copy_with_a_single_commit(copy, capfd):
     assert main(["summary", "--check", str(copy)]) == 0, capfd.readouterr()
     assert "cannot verify" not in capfd.readouterr().err
 

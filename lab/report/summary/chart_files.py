@@ -6,7 +6,7 @@ from pathlib import Path
 from lab import __version__
 from lab.core.files import write_atomically
 from lab.core.model import sha256_json
-from lab.core.presence import is_file
+from lab.core.texts import read_if_possible
 from lab.report.analysis import OUTDATED_NOTE, Analysis
 from lab.report.summary.foreign_files import move_aside
 lazy from lab.report.summary.pictures import render_file
@@ -31,8 +31,10 @@ def update_charts(folder: Path, analysis: Analysis, warn: Callable[[str], None])
         attempts = [[attempt.place, attempt.started] for attempt in comparison.attempts]
         marks = [OUTDATED_NOTE] if comparison.is_outdated else []
         digest = sha256_json([attempts, list(analysis.labels.items()), *marks])
-        marker = f"<!-- node lab {__version__}, results {digest[:16]} -->\n".encode()
-        if is_file(file) and file.read_bytes().endswith(marker):
+        # As for summary.md, a new release alone must not change a file that users have committed.
+        results = f"results {digest[:16]} -->"
+        if read_if_possible(str(file)).rstrip().endswith(results):
             continue
         move_aside(file, lambda text: _DARK_STYLE in text, warn)
+        marker = f"<!-- node lab {__version__}, {results}\n".encode()
         write_atomically(file, render_file(analysis, comparison, "svg") + marker)
