@@ -18,6 +18,7 @@ _VALUES_BY_STATE = {
     "Ready": "ready",
     "NotReady": "ready",
     "restarted": "restarts",
+    "resized": "resize",
     "CrashLoopBackOff": "restarts",
 }
 """The value that ``pod NAME STATE`` waits for. Any other state is taken for a phase."""

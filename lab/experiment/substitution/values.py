@@ -20,7 +20,7 @@ PHASE = name_values("pod", "phase", "reason", "message", "events")
 READINESS = name_values("pod", "ready", "events") | {"container.ready", "step.became_ready"}
 STARTED = name_values("container", "started")
 LOGS = name_values("container", "log", "log_tail", "previous_log")
-COMMAND = name_values("step", "exit_code", "output", "error_output")
+COMMAND = name_values("step", "exit_code", "output", "error_output", "values")
 """The result of an ``exec`` step."""
 USAGE = name_values("pod", "peak_mib") | name_values("container", "peak_mib", "throttled_periods")
 OOM_KILLS = name_values("step", "killed", "killed_containers") | {"container.oom_kills", "stage.oom_kills"}

@@ -1,8 +1,8 @@
-"""Parse the logs of containers, and the values that they print as ``NAME=value``."""
+"""Parse the logs of containers, and the values that they or a command print as ``NAME=value``."""
 
 import re
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from lab.core.partial_text import (
     UNKNOWN_KEYS,
@@ -16,6 +16,7 @@ from lab.core.partial_text import (
 )
 from lab.parsers.inside import Sourced
 from lab.parsers.lines import Record, add_sources, parse_records
+from lab.parsers.raw_lines import RawLine
 
 LOGS_FILE = "logs.jsonl"
 TAIL_LINES = 50
@@ -25,10 +26,48 @@ _EARLIER_LINES = UnknownPart(
     f"has only the last {TAIL_LINES} lines", "run grep on /var/log/pods in an exec step on the node"
 )
 _MORE_NAMES = UnknownPart(f"has only the first {MAX_NAMES} names", "log fewer names")
+_LATER_LINES = UnknownPart("is unknown, because the output was cut at its size limit", "let the command print less")
 _NAME_START = re.compile(r"([A-Za-z_][\w.-]{0,63})?")
 _NUMBER_CHARACTERS = re.compile(r"[\d\s.eE+-]*")
 _ASSIGNMENT = re.compile(r"([A-Za-z_][\w.-]{0,63})=(.*)")
 _NUMBER = re.compile(r"-?\d{1,20}(\.\d+)?([eE][-+]?\d{1,2})?")
+
+
+@dataclass(frozen=True, slots=True)
+class PrintedValues:
+    """The last value that a program has printed for each name, in lines such as ``latency_ms=12.5``.
+
+    ``view`` has what claims can know about each value, even about a masked or cut one.
+    """
+
+    view: dict[str, float | str | UnknownPart] = field(default_factory=dict)
+    sources: dict[str, RawLine] = field(default_factory=dict)
+
+    @classmethod
+    def from_output(cls, output: str, reader: TextReader, source: RawLine, *, is_cut: bool) -> PrintedValues:
+        """Read the stored output of a command. If its end is cut off, any name may have had a newer value there."""
+        printed = cls()
+        for line in output.split("\n"):
+            printed.add(reader.read(line), source)
+        if is_cut:
+            printed.view.update(dict.fromkeys([*printed.view, UNKNOWN_KEYS], _LATER_LINES))
+        return printed
+
+    def add(self, line: str, source: RawLine, *, has_new_name: bool = False) -> None:
+        """Read the next line. With ``has_new_name``, it is known not to replace an earlier value."""
+        start = get_visible_start(line)
+        unknown = find_unknown_part(line)
+        if match := _ASSIGNMENT.match(start):
+            self.view[match[1]] = _read_partial_value(line, unknown) if unknown else _parse_value(match[2].strip())
+            self.sources[match[1]] = source
+        elif unknown and _NAME_START.fullmatch(start):
+            # The unknown part may hold the rest of a name and a newer value.
+            replaced = [] if has_new_name else [name for name in self.view if name.startswith(start)]
+            self.view.update(dict.fromkeys([*replaced, UNKNOWN_KEYS], unknown))
+
+    def list_known(self) -> dict[str, Sourced]:
+        """Return the values for reports, where a masked or cut one is None."""
+        return {name: Sourced(_drop_hidden(self.view[name]), source) for name, source in self.sources.items()}
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -48,28 +87,18 @@ class ContainerLog:
     @classmethod
     def from_records(cls, records: Sequence[Record], reader: TextReader, source: str = "") -> ContainerLog:
         """Read the "log" records of a node script. ``source`` is that of their instance."""
-        view: dict[str, float | str | UnknownPart] = {}
-        sources = {}
+        printed = PrintedValues()
         tail = []
         for record in records:
             line = reader.read_message(record["text"])
             if record["tail"]:
                 tail.append(line)
-            start = get_visible_start(line)
-            unknown = find_unknown_part(line)
-            if match := _ASSIGNMENT.match(start):
-                view[match[1]] = _read_partial_value(line, unknown) if unknown else _parse_value(match[2].strip())
-                sources[match[1]] = record.get("source", "")
-            elif unknown and _NAME_START.fullmatch(start):
-                # The unknown part may hold the rest of a name and a newer value.
-                # A line before the tail has a name of its own.
-                replaced = [name for name in view if name.startswith(start) and record["tail"]]
-                view |= dict.fromkeys([*replaced, UNKNOWN_KEYS], unknown)
-        if len(sources) >= MAX_NAMES:
-            view[UNKNOWN_KEYS] = _MORE_NAMES
-        values = {name: Sourced(_drop_hidden(view[name]), sources[name]) for name in sources}
+            # Before the tail, the script keeps one line for each name.
+            printed.add(line, record.get("source", ""), has_new_name=not record["tail"])
+        if len(printed.sources) >= MAX_NAMES:
+            printed.view[UNKNOWN_KEYS] = _MORE_NAMES
         is_cut = _lacks_earlier_lines(records, reader)
-        return cls(values=values, view=view, tail=tail, source=source, lacks_earlier_lines=is_cut)
+        return cls(values=printed.list_known(), view=printed.view, tail=tail, source=source, lacks_earlier_lines=is_cut)
 
     def join_tail(self) -> str:
         """Return the last lines as one text, which starts with an unknown part if that is not the whole log."""

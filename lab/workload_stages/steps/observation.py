@@ -163,6 +163,7 @@ class CommandResult:
     exit_code: int
     output: str
     error_output: str
+    values: container_logs.PrintedValues
     cut: Sequence[str] = ()
 
 
@@ -297,7 +298,7 @@ def _parse_step(
         answer=response,
         message="" if answer is None else reader.read(answer["text"]),
         has_no_effect=answer is not None and NO_EFFECT in answer,
-        command=_parse_command(answer, reader) if answer and "exit_code" in answer else None,
+        command=_parse_command(answer, number, reader) if answer and "exit_code" in answer else None,
         problem=reader.read_error(step_files.get("problem.txt", default_problem).strip()),
         hangs=reader.read_error(step_files.get("hangs.txt", "").strip()),
         duration_s=duration_s,
@@ -307,15 +308,18 @@ def _parse_step(
     )
 
 
-def _parse_command(answer: JSON, reader: TextReader) -> CommandResult:
+def _parse_command(answer: JSON, number: int, reader: TextReader) -> CommandResult:
     def read_stream(name: str) -> str:
         read = reader.read_start if name in answer["cut"] else reader.read
         return read(answer[name].strip())
 
+    source = f"{number}-answer.json:1"
+    is_cut = "stdout" in answer["cut"]
     return CommandResult(
         exit_code=answer["exit_code"],
         output=read_stream("stdout"),
         error_output=read_stream("stderr"),
+        values=container_logs.PrintedValues.from_output(answer["stdout"], reader, source, is_cut=is_cut),
         cut=answer["cut"],
     )
 

@@ -125,26 +125,50 @@ def get_transient_state(pod: JSON) -> str:
         return "is terminating"
     if status.find("PodScheduled").reason == "Unschedulable":
         return "is preempting other pods" if status.nominated_node_name else UNSCHEDULABLE
-    # A status or condition of an older generation describes the previous resize.
-    pending = status.find("PodResizePending")
-    observed = pending.observed_generation if pending.type else status.observed_generation
-    is_outdated = observed is not None and observed < metadata.get("generation", 0)
-    if status.find("PodResizeInProgress").type or is_outdated:
-        return RESIZING
-    if pending.type:
-        return RESIZE_PENDING
+    if state := _get_resize_state(pod, status):
+        return state
     if status.phase != "Running":
         return status.summarize()
     # Once all containers have ended, the pod is about to get its final phase.
-    remaining = [entry for entry in pod["spec"]["containers"] if not status.has_ended(entry, pod["spec"])]
+    remaining = _list_remaining(pod, status)
     are_ready = all(status.containers.get(entry["name"], NOT_CREATED).ready for entry in remaining)
     if remaining and are_ready:
         return _compare_with_spec(pod, status, remaining)
     return status.summarize()
 
 
+def explain_unapplied_spec(pod: JSON | None) -> str:
+    """Say why a pod does not run with the resources of its spec; empty if it does. It need not be ready."""
+    status = read_status(pod)
+    if pod is None or status.phase != "Running":
+        return f"is {status.summarize()}"
+    if state := _get_resize_state(pod, status):
+        messages = [status.find(name).message for name in ("PodResizePending", "PodResizeInProgress")]
+        return ": ".join(filter(None, [state, *messages]))
+    remaining = _list_remaining(pod, status)
+    are_running = all(status.containers.get(entry["name"], NOT_CREATED).is_running for entry in remaining)
+    if remaining and are_running:
+        return _compare_with_spec(pod, status, remaining)
+    return "has a container that is not running"
+
+
+def _get_resize_state(pod: JSON, status: Status) -> str:
+    """A status or condition of an older generation describes the previous resize."""
+    pending = status.find("PodResizePending")
+    observed = pending.observed_generation if pending.type else status.observed_generation
+    is_outdated = observed is not None and observed < pod["metadata"].get("generation", 0)
+    if status.find("PodResizeInProgress").type or is_outdated:
+        return RESIZING
+    return RESIZE_PENDING if pending.type else ""
+
+
+def _list_remaining(pod: JSON, status: Status) -> list[JSON]:
+    """Return the regular containers that have not ended for good."""
+    return [entry for entry in pod["spec"]["containers"] if not status.has_ended(entry, pod["spec"])]
+
+
 def _compare_with_spec(pod: JSON, status: Status, containers: Sequence[JSON]) -> str:
-    """Return the state of a pod whose regular ``containers`` are ready, and whose others have ended."""
+    """Return the state of a pod whose regular ``containers`` run, and whose others have ended."""
     spec = pod["spec"]
     statuses = status.containers
     init_containers = spec.get("initContainers", ())

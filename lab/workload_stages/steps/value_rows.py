@@ -59,6 +59,6 @@ def _does_matter(values: list[Value], claimed: Set[str]) -> bool:
 
 def _is_claimed(value: Value, claimed: Set[str]) -> bool:
     """Of a file with keys, as in ``pod cpu_stat nr_periods``, a claim has to name the key too."""
-    if value.name not in claimed or not value.rule.is_compared:
+    if value.name not in claimed:
         return False
-    return not value.key or value.key in claimed
+    return claimed >= set(value.key.split()) if value.key else value.rule.is_compared

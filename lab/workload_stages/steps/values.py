@@ -220,11 +220,24 @@ LOGS = Record[Sequence[ContainerLog]](
         Include(PREVIOUS_LOG, lambda instances: instances[-2] if len(instances) > 1 else None),
     ]
 )
+# lab diff compares the output, which has them all.
+PRINTED = Record[StepResult](
+    [
+        Field(
+            "values",
+            lambda step: step.command and step.command.values.list_known(),
+            view=lambda step: step.command and step.command.values.view,
+            rule=NOT_COMPARED,
+        )
+    ],
+    locate=lambda place, key, step: replace(place, pod=step.table["exec"].get("pod", "")),
+)
 COMMAND = Record[StepResult](
     [
         Field("exit_code", lambda step: step.command and step.command.exit_code, _locate_answer),
         _declare_stream("output", "stdout", lambda command: command.output),
         _declare_stream("error_output", "stderr", lambda command: command.error_output),
+        Include(PRINTED, lambda step: step),
     ]
 )
 

@@ -14,7 +14,7 @@ from lab.nodes.journal import JournalPosition
 from lab.parsers.kubelet_log import MARKS, parse_events, select_lines
 from lab.stages.common.collecting.context import StageContext, poll
 from lab.workload_stages.pod_history.timeline import GROUP_KILL
-from lab.workload_stages.steps.settling import SettleWatch
+from lab.workload_stages.steps.settling import SettleWatch, explain_unapplied_spec
 
 SETTLED = "settled"
 
@@ -65,6 +65,12 @@ def _probe_restart(ctx: StageContext, args: tuple[str, ...], before: Baseline) -
     if pod is not None:
         count = read_status(pod).restarts - before.restarts.get(name, 0)
     return count > 0, f"{name} has restarted {count} times"
+
+
+def _probe_resize(ctx: StageContext, args: tuple[str, ...], before: Baseline) -> tuple[bool, str]:
+    (name,) = args
+    obstacle = explain_unapplied_spec(ctx.list_pods().get(name))
+    return not obstacle, f"{name} {obstacle}"
 
 
 def _probe_pod(ctx: StageContext, args: tuple[str, ...], before: Baseline) -> tuple[bool, str]:
@@ -134,6 +140,7 @@ def _probe_decisions(ctx: StageContext, args: tuple[str, ...], before: Baseline)
 WAITS = (
     Wait(syntax="node CONDITION [False]", pattern=r"node (\w+)(?: (\w+))?", probe=_probe_node),
     Wait(syntax="pod NAME restarted", pattern=r"pod (\S+) restarted", probe=_probe_restart),
+    Wait(syntax="pod NAME resized", pattern=r"pod (\S+) resized", probe=_probe_resize),
     Wait(syntax="pod NAME started", pattern=r"pod (\S+) (started)", probe=_probe_pod),
     Wait(syntax="pod NAME gone", pattern=r"pod (\S+) (gone)", probe=_probe_pod),
     Wait(syntax="pod NAME NotReady", pattern=r"pod (\S+) (NotReady)", probe=_probe_pod),

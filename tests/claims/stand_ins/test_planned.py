@@ -249,6 +249,12 @@ def test_a_change_to_one_container_does_not_decide_the_values_of_another(warn, p
     assert warn(f"{WEB}.containers.proxy.ready", **pod) == ""
 
 
+def test_a_printed_value_has_the_doubts_of_the_output(warn):
+    pod = EXAMPLES["new volumes"][1]
+    assert "web/app" in warn("steps.inside.values['size']", **pod)
+    assert warn("steps.beside.values['size']", **pod) == ""
+
+
 def test_a_change_to_the_pod_reaches_every_container(warn):
     assert "runs web as user" in warn("steps.beside.output", **EXAMPLES["user"][1])
 

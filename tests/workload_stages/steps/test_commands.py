@@ -6,6 +6,7 @@ from unittest.mock import MagicMock
 
 import pytest
 
+from lab.claims.expressions import evaluate_condition
 from lab.core.model import Cell, CommandError, UsageError, WaitTimeout
 from lab.core.partial_text import CUT, get_parts
 from lab.experiment.cases import Case
@@ -18,6 +19,7 @@ from lab.stages.common.contract import Setup
 from lab.workload_stages.steps import stage
 from lab.workload_stages.steps.answers import MAX_OUTPUT_CHARS, ActionResult
 from lab.workload_stages.steps.commands import run_command, send_patch
+from lab.workload_stages.steps.value_rows import list_value_entries
 from tests.helpers.raw import read_raw
 
 START = '[cases.web]\n[[steps]]\nname = "start"\napply = "web"\n[[steps]]\nname = "next"\n'
@@ -95,6 +97,51 @@ def test_output_that_was_cut_is_known_to_be_partial(ctx):
     step = read_step(run_command(ctx, Exec(pod="web", command="yes"), 5))
     assert get_parts(step["output"]) == ("x" * MAX_OUTPUT_CHARS, CUT)
     assert get_parts(step["error_output"]) == ("short",)
+
+
+def measure(stdout, stderr=""):
+    return ActionResult(command=Completed(exit_status=0, stdout=stdout, stderr=stderr, seconds=0))
+
+
+def evaluate(expression, stdout):
+    view = stage.STAGE.view(parse_answer(measure(stdout)))
+    return evaluate_condition(expression, Cell(distro="upstream", version="v1.37.1"), view)
+
+
+def test_the_last_line_with_a_name_gives_its_value():
+    stdout = "  indented=1\nrss=1\nsaid rss=3\nrss=20\r\nshare=-0.5\nio.mode= a=b \nempty=\n9lives=9\nlast=1e3"
+    values = read_step(measure(stdout, "warning=1\n"))["values"]
+    assert values == {"rss": 20, "share": -0.5, "io.mode": "a=b", "empty": "", "last": 1000.0}
+
+
+@pytest.mark.parametrize(
+    ("stdout", "cause"),
+    [
+        ("", "was not measured"),
+        ("other=1\n", "was not measured"),
+        ("rss=1***[db/port]***\n", "hides key port of Secret db"),
+        ("rss=1\nr***[db/user]***\n", "hides key user of Secret db"),
+        ("rss=1\n" + "x" * MAX_OUTPUT_CHARS + "\nrss=9\n", "the output was cut"),
+    ],
+    ids=["no output", "other name", "masked value", "masked newer line", "cut newer line"],
+)
+def test_a_value_that_the_stored_output_does_not_decide_is_unknown(stdout, cause):
+    result = evaluate("steps.run.values['rss'] < 5", stdout)
+    assert result.value is None
+    assert cause in result.reason
+
+
+def test_a_masked_value_leaves_the_others_known():
+    assert evaluate("steps.run.values.rss == 4", "rss=4\nuser=***[db/user]***\n").value is True
+
+
+def test_tables_show_only_the_values_that_a_claim_reads_and_the_export_has_all():
+    results = parse_answer(measure("rss=4\ncache=200\n"))
+    entries = list_value_entries(results, {}, {"steps", "run", "values", "rss"})
+    shown = [(entry.row, entry.text) for entry in entries if not entry.is_default and "values" in entry.row[2]]
+    assert shown == [(("run", "(node)", "values rss"), "4")]
+    exported = {value.quantity: (value.value, value.source) for value in stage.STAGE.values(results)}
+    assert exported["run: values cache"] == (200, "1-answer.json:1")
 
 
 @pytest.mark.parametrize(
