@@ -20,8 +20,10 @@ from lab.claims import hidden, operands
 from lab.claims.hidden import Hidden, HiddenList, HiddenText, Truth, Undecided
 from lab.claims.operands import OperandError, abbreviate
 from lab.claims.view_records import Trace, Unexplained, ViewRecord, unwrap
+from lab.core.blame import Blame
 from lab.core.formatting import MIB
 from lab.core.model import GATED_COMPONENTS, PRIMARY_COMPONENTS, Cell, Missing
+from lab.core.partial_text import UnknownValue
 
 _MAX_READS = 6
 _PYTHON_ERRORS = (ArithmeticError, LookupError, RecursionError, TypeError, ValueError)
@@ -89,6 +91,8 @@ class Result:
     trace: Trace
     lacks_cause: bool = False
     """Whether ``reason`` only names a missing value."""
+    blame: Blame | None = Blame.PODS
+    """Who left it undecided. None if a value is missing, and only the attempt as a whole can tell why."""
 
     def format_reads(self) -> str:
         """Format the accessed values for a verdict: ``; found pods.emp.adj=1000``."""
@@ -125,8 +129,11 @@ def evaluate_expression(expression: str, cell: Cell, view: Mapping[str, Any], *,
         if is_condition and isinstance(value, HiddenList):
             value = operands.is_true(value)
         hidden.require_known(value)
+    except UnknownValue as error:
+        return Result(value=None, reason=str(error), trace=trace, blame=error.blame)
     except Missing as error:
-        return Result(value=None, reason=str(error), trace=trace, lacks_cause=isinstance(error, Unexplained))
+        lacks_cause = isinstance(error, Unexplained)
+        return Result(value=None, reason=str(error), trace=trace, lacks_cause=lacks_cause, blame=None)
     except OperandError as error:
         return Result(value=None, reason=f"{error} (in {expression})", trace=trace)
     except (simpleeval.InvalidExpression, ExpressionError, *_PYTHON_ERRORS) as error:

@@ -13,8 +13,8 @@ import re
 from collections.abc import Callable, Iterable, Sequence
 from typing import Any, NoReturn
 
-from lab.core.model import Missing
-from lab.core.partial_text import Part, PartialList, UnknownPart, build_text, get_parts
+from lab.core.blame import Blame
+from lab.core.partial_text import Part, PartialList, UnknownPart, UnknownValue, build_text, get_parts
 
 _VALUE_CHARACTERS = re.compile(r"[\d\s.+\-abefgiklmnoprstuwx]*", re.IGNORECASE)
 """The characters of numbers, units, booleans, ``max`` and ``Unknown``."""
@@ -23,12 +23,18 @@ _VALUE_CHARACTERS = re.compile(r"[\d\s.+\-abefgiklmnoprstuwx]*", re.IGNORECASE)
 class Hidden:
     """A value that is not fully known. ``reason`` says why, and what to do."""
 
-    def __init__(self, reason: str) -> None:
+    def __init__(self, reason: str, blame: Blame = Blame.PODS) -> None:
         self.reason = reason
+        self.blame = blame
+
+    @property
+    def undecided(self) -> Undecided:
+        """The result of a comparison that the unknown part of this value decides."""
+        return Undecided(self.reason, self.blame)
 
     def refuse(self, *_: object) -> NoReturn:
         """Make the claim UNKNOWN."""
-        raise Missing(self.reason)
+        raise UnknownValue(self.reason, self.blame)
 
     __bool__ = __len__ = __iter__ = __getitem__ = __index__ = __hash__ = refuse
     __eq__ = __ne__ = __lt__ = __le__ = __gt__ = __ge__ = refuse
@@ -44,8 +50,8 @@ Truth = bool | Undecided
 class Length(Hidden):
     """The length of a hidden text, which is ``minimum`` or more."""
 
-    def __init__(self, reason: str, minimum: int) -> None:
-        super().__init__(reason)
+    def __init__(self, whole: Hidden, minimum: int) -> None:
+        super().__init__(whole.reason, whole.blame)
         self.minimum = minimum
 
     def __repr__(self) -> str:
@@ -57,14 +63,14 @@ class Length(Hidden):
         if math.isfinite(number) and number >= self.minimum:
             lengths += [math.floor(number), math.floor(number) + 1]
         results = {compare(length) for length in lengths}
-        return results.pop() if len(results) == 1 else Undecided(self.reason)
+        return results.pop() if len(results) == 1 else self.undecided
 
 
 class HiddenList(Hidden):
     """The list ``name``, which has the ``known`` names, and possibly others."""
 
     def __init__(self, name: str, known: PartialList) -> None:
-        super().__init__(known.unknown.explain(name))
+        super().__init__(known.unknown.explain(name), known.unknown.blame)
         self.name = name
         self.known = known
 
@@ -73,7 +79,7 @@ class HiddenList(Hidden):
 
     def measure(self) -> Length:
         """Return its length."""
-        return Length(self.reason, len(self.known))
+        return Length(self, len(self.known))
 
     def contains(self, item: object) -> Truth:
         """Return whether it has a name. The answer is False only for a name that is not in doubt."""
@@ -81,21 +87,21 @@ class HiddenList(Hidden):
             return True
         doubts = self.known.doubts
         if doubts is None or not isinstance(item, str):
-            return Undecided(self.reason)
-        return item in doubts and Undecided(doubts[item].explain(self.name))
+            return self.undecided
+        return item in doubts and Undecided(doubts[item].explain(self.name), doubts[item].blame)
 
     def equals(self, other: Sequence[object]) -> Truth:
         """Compare it with a complete list. The answer is never True."""
         has_known = all(name in other for name in self.known)
         may_have_others = all(self.contains(name) is not False for name in other)
-        return has_known and may_have_others and Undecided(self.reason)
+        return has_known and may_have_others and self.undecided
 
 
 class HiddenText(Hidden):
     """A text with unknown parts."""
 
     def __init__(self, reason: str, stored: str, parts: Sequence[Part]) -> None:
-        super().__init__(reason)
+        super().__init__(reason, next(part.blame for part in parts if isinstance(part, UnknownPart)))
         self.stored = stored
         self.parts = parts
         self._visible = [part for part in parts if isinstance(part, str)]
@@ -124,7 +130,7 @@ class HiddenText(Hidden):
                 return self._end[key]
         if isinstance(key, int) and -len(self._end) <= key < len(self._start):
             return self._end[key] if key < 0 else self._start[key]
-        raise Missing(self.reason)
+        return self.refuse()
 
     @property
     def may_be_value(self) -> bool:
@@ -134,26 +140,26 @@ class HiddenText(Hidden):
     def measure(self) -> Length:
         """Return its length."""
         lengths = [len(part) if isinstance(part, str) else part.min_length for part in self.parts]
-        return Length(self.reason, sum(lengths))
+        return Length(self, sum(lengths))
 
     def contains(self, item: str | HiddenText) -> Truth:
         """Return whether it has a substring. An unknown part can hold anything, so the answer is never False."""
         if isinstance(item, str) and any(item in part for part in ("", *self._visible)):
             return True
-        return Undecided(self.reason)
+        return self.undecided
 
     def occurs_in(self, text: str) -> Truth:
         """Return whether it is a substring of a text."""
         anything = UnknownPart("")
-        return _may_match([anything, *self.parts, anything], text) and Undecided(self.reason)
+        return _may_match([anything, *self.parts, anything], text) and self.undecided
 
     def equals(self, other: str | HiddenText) -> Truth:
         """Compare character by character. Two masks of the same key can hide different texts."""
         if isinstance(other, str):
-            return _may_match(self.parts, other) and Undecided(self.reason)
+            return _may_match(self.parts, other) and self.undecided
         starts_agree = self._start.startswith(other._start) or other._start.startswith(self._start)
         ends_agree = self._end.endswith(other._end) or other._end.endswith(self._end)
-        return starts_agree and ends_agree and Undecided(self.reason)
+        return starts_agree and ends_agree and self.undecided
 
 
 def _may_match(parts: Sequence[Part], text: str) -> bool:

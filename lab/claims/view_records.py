@@ -10,7 +10,7 @@ from lab.claims.api_objects import ApiObject
 from lab.claims.hidden import HiddenList, HiddenText, Undecided
 from lab.claims.operands import OperandError
 from lab.core.model import Extended, Missing
-from lab.core.partial_text import UNKNOWN_KEYS, PartialList, PartialText, TextReader, UnknownPart
+from lab.core.partial_text import UNKNOWN_KEYS, PartialList, PartialText, TextReader, UnknownPart, UnknownValue
 from lab.core.reads import Keys, Read
 
 
@@ -65,7 +65,7 @@ class ViewRecord:
                 raise Missing(f"{label} was not measured: {problem}")
             raise Unexplained(f"{label} was not measured")
         if isinstance(value, UnknownPart):
-            raise Missing(value.explain(self._path if key == UNKNOWN_KEYS else label))
+            raise UnknownValue(value.explain(self._path if key == UNKNOWN_KEYS else label), value.blame)
         if type(value) is str:
             value = TextReader().read(value)
         if isinstance(value, PartialText):
@@ -119,7 +119,8 @@ class ViewRecord:
         if not (self._is_listed(key) or self.has_extra(key)):
             label = self._format_path(key)
             if self.is_mapping and UNKNOWN_KEYS in self._raw:
-                raise Missing(self._raw[UNKNOWN_KEYS].explain(f"{label} was not found, and the log"))
+                unknown = self._raw[UNKNOWN_KEYS]
+                raise UnknownValue(unknown.explain(f"{label} was not found, and the log"), unknown.blame)
             if self.is_mapping and not self._raw:
                 # A pod that never ran has no containers, and the stage knows why.
                 raise Unexplained(f"{label} was not measured")

@@ -4,7 +4,9 @@ import re
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 
+from lab.core.blame import Blame
 from lab.core.masks import split_at_masks
+from lab.core.model import Missing
 from lab.core.old_rules import OldRule
 
 MAX_MESSAGE_CHARS = 1000
@@ -14,6 +16,14 @@ UNKNOWN_KEYS = "***"
 ELLIPSIS = "…"
 ASK_IN_CONTAINER = "compare it in the container, with test or grep -q, and read exit_code"
 _BARE_MASK = re.compile(r"\*{3,}")
+
+
+class UnknownValue(Missing):
+    """A claim needs a value that is unknown for a known reason, such as a starved node or a masked Secret."""
+
+    def __init__(self, reason: str, blame: Blame) -> None:
+        super().__init__(reason)
+        self.blame = blame
 
 
 @dataclass(frozen=True, slots=True)
@@ -26,6 +36,7 @@ class UnknownPart:
     cause: str
     remedy: str = ASK_IN_CONTAINER
     min_length: int = 0
+    blame: Blame = Blame.PODS
 
     def explain(self, name: str) -> str:
         """Return why a claim about the value is UNKNOWN, and what to do."""
@@ -35,7 +46,9 @@ class UnknownPart:
 Part = str | UnknownPart
 CUT = UnknownPart("was cut at its size limit")
 _CUT_QUOTE = UnknownPart("quotes only a part of an error", "ask for the part that it shows")
-_UNNAMED = UnknownPart("has ***, which may be a masked Secret", "measure again to find out", min_length=1)
+_UNNAMED = UnknownPart(
+    "has ***, which may be a masked Secret", "measure again to find out", min_length=1, blame=Blame.LAB
+)
 
 
 class PartialText(str):

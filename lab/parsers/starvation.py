@@ -22,6 +22,7 @@ import json
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
+from lab.core.blame import Blame
 from lab.core.formatting import count
 from lab.core.model import JSON, ParseError, Raw
 from lab.core.partial_text import UnknownPart
@@ -48,6 +49,8 @@ PERIOD_S = 0.1
 REACH_S = 5.0
 """A sample stands for the time up to this far from it. Its counters include what happened since the previous one, and
 the first sample of a node can take three seconds."""
+RECENT_S = 60.0
+"""After a timeout, the lab looks back this many seconds to see whether the node was short of CPU time."""
 SAME_CLOCK_S = 2.0
 """A sample of the node takes up to this long to be read, so a smaller offset between the clocks cannot be seen."""
 
@@ -92,6 +95,11 @@ class Starvation:
     def is_crowded(self) -> bool:
         """Whether the node had too few CPUs for its own pods."""
         return self.cause in (Bottleneck.POD, Bottleneck.SERVICES)
+
+    @property
+    def blame(self) -> Blame:
+        """Who caused it. A node that its own pods crowd would be as crowded in the next attempt."""
+        return Blame.PODS if self.is_crowded else Blame.MACHINE
 
     def summarize(self) -> str:
         """Return a clause that names the starvation."""
@@ -146,7 +154,7 @@ def to_unknown_part(starvation: Starvation | None) -> UnknownPart | None:
     """Return what claims read in place of a value that a starved node may have decided."""
     if starvation is None:
         return None
-    return UnknownPart(f"is not known, because {starvation.describe()}", starvation.advise())
+    return UnknownPart(f"is not known, because {starvation.describe()}", starvation.advise(), blame=starvation.blame)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -249,6 +257,14 @@ class Waits:
         services = self._add_up(Bottleneck.SERVICES, self.services, start_s, end_s)
         seen = self._find_seen_for_program(start_s, end_s, uid) or _select_starved(services)
         return seen or self._find_unsampled(start_s, end_s)
+
+    def find_recent(self, silent_s: float = 0.0) -> Starvation | None:
+        """Return the evidence that the node was starved in the last minute. It ends ``silent_s`` after the samples."""
+        times = [*self.machine_times, *(self.node_times or ())]
+        if not times:
+            return None
+        now_s = max(times) + silent_s
+        return self.find(max(min(times), now_s - RECENT_S), now_s)
 
     def was_machine_ever_busy(self) -> bool:
         """Return whether this machine starved a local node for any ten seconds."""

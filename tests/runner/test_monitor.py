@@ -13,7 +13,7 @@ from lab.kubernetes.upstream.distribution import Installation
 from lab.nodes.local import processes
 from lab.nodes.remote.host import RemoteHost
 from lab.nodes.ssh import SshHost
-from lab.parsers.starvation import LOAD_FILE, Bottleneck, Waits
+from lab.parsers.starvation import LOAD_FILE, RECENT_S, Bottleneck, Waits
 from lab.runner import monitor
 from lab.runner.confinement import Confinement
 from lab.stages import by_name
@@ -107,4 +107,4 @@ def test_a_timeout_is_not_explained_by_samples_that_ended_long_ago(monkeypatch):
     log.sample()
     assert log.find_recent_starvation() is None
     log.sample()
-    assert log.find_recent_starvation().unsampled_s == load_log.RECENT_S
+    assert log.find_recent_starvation().unsampled_s == RECENT_S

@@ -4,6 +4,7 @@ from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
+from lab.core.blame import Blame
 from lab.core.model import Raw
 from lab.core.partial_text import PartialList, UnknownPart
 from lab.parsers.events import EVENT_BURST, parse_api_events
@@ -47,8 +48,12 @@ _AFTER_FAILED_PROBE = (Kind.PROBE_FAILED, Kind.PROBE_KILL, Kind.UNREADY)
 _AFTER_PROBE_KILL = (Kind.TERMINATED, Kind.RESTARTED)
 _AFTER_START = (Kind.STARTED, Kind.READY, *_AFTER_FAILED_PROBE, *_AFTER_PROBE_KILL)
 
-_GAP = UnknownPart("may lack an event, because the watch of the API server had a gap", "measure again")
-_UNWATCHED = UnknownPart("may lack an event, because its release looked only at the end of each step", "measure again")
+_GAP = UnknownPart(
+    "may lack an event, because the watch of the API server had a gap", "measure again", blame=Blame.CONNECTION
+)
+_UNWATCHED = UnknownPart(
+    "may lack an event, because its release looked only at the end of each step", "measure again", blame=Blame.LAB
+)
 _LIMITED = UnknownPart(
     f"may lack an event, because the kubelet drops most Events of a pod after the first {EVENT_BURST}",
     "ask in an earlier step, or about readiness and restarts",
@@ -135,7 +140,9 @@ def find_step_doubts(files: Raw, *, is_watched: bool, has_gap: bool) -> Doubts:
     doubts: dict[Kind, UnknownPart] = {}
     for file, kinds in _FROM_FILE.items():
         if file not in files:
-            absent = UnknownPart(f"may lack an event, because {file} was not collected", "measure again")
+            absent = UnknownPart(
+                f"may lack an event, because {file} was not collected", "measure again", blame=Blame.LAB
+            )
             doubts |= dict.fromkeys(kinds, absent)
     if has_gap or not is_watched:
         doubts |= dict.fromkeys(_FROM_STATUS, _GAP if is_watched else _UNWATCHED)

@@ -13,8 +13,6 @@ from lab.nodes.contract import Node, SchedulerTimes
 from lab.nodes.local import load
 from lab.parsers.starvation import Starvation, Waits
 
-RECENT_S = 60.0
-"""After a timeout, the lab looks back this many seconds to see whether the node was short of CPU time."""
 Listener = Callable[[Sequence[JSON]], None]
 
 
@@ -106,11 +104,7 @@ class LoadLog:
         with self._lock:
             waits = Waits.from_records(self._records, self._node.provider if self._node else "")
             silent_s = self._silent_s
-        times = [*waits.machine_times, *(waits.node_times or ())]
-        if not times:
-            return None
-        now_s = max(times) + silent_s
-        return waits.find(max(min(times), now_s - RECENT_S), now_s)
+        return waits.find_recent(silent_s)
 
     def add_up_recent(self, seconds: float) -> SchedulerTimes:
         """Return how long a local node's virtual machine ran on a host CPU, and how long it waited for one.

@@ -1,0 +1,20 @@
+"""Who can have made a verdict UNKNOWN. That decides whether it counts beside the verdicts of other attempts."""
+
+import enum
+
+
+class Blame(enum.Enum):
+    """The cause of an UNKNOWN verdict or of a failed stage. Each value is a clause for reports."""
+
+    PODS = "the pods or the claim can have caused it"
+    UNFINISHED_STEP = "a step did not finish, although the node was not starved"
+    LATER_CLAIM = "the claim was written later"
+    ENDED_DOUBT = "today's files end the doubt about a stand-in"
+    MACHINE = "the machine was busy or paused"
+    CONNECTION = "the node or the connection to it failed"
+    LAB = "the lab could not take the measurement"
+
+    @property
+    def counts(self) -> bool:
+        """Whether it may hide a counterexample, so that no further attempt can make up for it."""
+        return self in (Blame.PODS, Blame.UNFINISHED_STEP)
