@@ -34,6 +34,9 @@ NODE_SLOTS = max(1, CORES // 2)
 WORKER_BYTES = 2 << 30
 """The memory of a worker with its node and control plane."""
 
+# The shared checks of the command line report a failed assertion as a test does.
+pytest.register_assert_rewrite("tests.cli")
+
 # Tests never contact Debian's snapshot server.
 os.environ["LAB_DEBIAN_SNAPSHOT"] = "off"
 

@@ -95,7 +95,7 @@ def test_an_attempt_knows_any_earlier_range_but_only_its_digest_counts(tmp_path)
     assert judge(wider, tmp_path, write_claim("minor >= 37")) is Verdict.UNKNOWN
 
 
-def test_git_knows_the_range_that_an_attempt_did_not_record(repository):  # noqa: F811
+def test_git_knows_the_range_that_an_attempt_did_not_record(repository):
     repository.commit(write_claim(UNUSUAL), 1_000_000_000)
     attempt = measure(repository.folder, UNUSUAL)
     assert judge(attempt, repository.folder, write_claim("minor == 37")) is Verdict.HELD

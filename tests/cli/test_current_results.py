@@ -19,6 +19,7 @@ from lab.core.model import NodeError
 from tests.cli.conftest import CLAIM, UNFIXED_TEXTS, FakeBackend
 from tests.conftest import ROOT
 from tests.helpers.selection import scale_examples
+from tests.helpers.text_files import edit
 
 RUN = ["run", "--stages", "class", "--versions"]
 
@@ -32,11 +33,6 @@ def upgrade_lab(monkeypatch):
     """Act as a release that renders pods differently."""
     render = lab.experiment.model.render_pod
     monkeypatch.setattr(lab.experiment.model, "render_pod", lambda *args: f"# next release\n{render(*args)}")
-
-
-def edit(file, old, new):
-    assert old in file.read_text()
-    file.write_text(file.read_text().replace(old, new))
 
 
 def read_summary():

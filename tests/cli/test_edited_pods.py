@@ -5,7 +5,6 @@
 In ``cpu-control``, ``cpu-ctl`` requests 100m and runs two busy processes.
 """
 
-import html
 import json
 import re
 import shlex
@@ -18,11 +17,11 @@ import pytest
 from lab.core.model import EXIT_OK, EXIT_RESULTS, EXIT_USAGE
 from lab.results import archive
 from lab.stages import by_name
+from tests.cli.edited_clone import CASES, LAST_LINE, THRESHOLD, apply, draw_pictures, flatten, lab, read_reports
 from tests.cli.replayed_clone import VERSIONS, Clone
-from tests.cli.test_reference import measure
 from tests.helpers.captures import CAPTURES
+from tests.helpers.reference_clone import measure
 
-CASES = "manifests/cases.toml"
 EFFECTS = {
     "class": "QoS class (should be Guaranteed)",
     "kernel": "oom_score_adj (should be -997)",
@@ -36,8 +35,6 @@ NOTE = "Outdated: measured before an edit"
 ARTICLE_ORDER = "['be', 'ctl', 'gua-ctl', 'emp', 'gua-emp']"
 EXPLANATION = "This claim lists the article's order, which other pods need not follow"
 LAST_EVICTION_POD = ', "evict-gua-emp"] }'
-LAST_LINE = "value = -100\n"
-THRESHOLD = (LAST_LINE, f'{LAST_LINE}\n[kubelet]\nevictionHard = {{ "memory.available" = "1Gi" }}\n')
 
 
 def resize(size_mib):
@@ -117,40 +114,11 @@ def clone(tmp_path, node, monkeypatch, capfd):
     return clone
 
 
-def apply(replacements, file=CASES):
-    text = Path(file).read_text()
-    for old, new in replacements:
-        assert old in text
-        text = text.replace(old, new)
-    Path(file).write_text(text)
-
-
 def restore(capture):
     for name, content in archive.read_files(CAPTURES / "edited" / f"{capture}.tar.xz").items():
         path = Path("results", name)
         path.parent.mkdir(parents=True, exist_ok=True)
         path.write_bytes(content)
-
-
-def flatten(text):
-    """Return the words of the terminal's output, of Markdown or of HTML, without markup and table borders."""
-    return " ".join(re.sub(r"[`|]|\\(?=\S)", "", text).split())
-
-
-def lab(clone, *arguments, code=EXIT_OK):
-    actual, output = clone.lab(arguments)
-    assert actual == code, output
-    return flatten(output.replace("\\\n", ""))
-
-
-def read_reports(clone):
-    """Return the texts of the terminal, the summary and the page, and the SVG of each picture by its name."""
-    terminal = lab(clone, "summary", "--html", "page.html", "--plots", "pictures")
-    summary = flatten(Path("results/summary.md").read_text())
-    page = re.sub(r"</?(a|code)\b[^>]*>", "", Path("page.html").read_text())
-    page = flatten(html.unescape(re.sub(r"<[^>]*>", " ", page)))
-    pictures = {path.stem: path.read_text() for path in Path("pictures").glob("*.svg")}
-    return [terminal, summary, page], pictures
 
 
 def list_advised(text):
@@ -176,7 +144,8 @@ def test_an_edit_marks_exactly_the_stages_whose_inputs_changed_and_the_advice_le
 
     apply(edit.replacements, edit.file)
     clone.commit_claims()
-    texts, pictures = read_reports(clone)
+    texts = read_reports(clone)
+    pictures = draw_pictures(clone)
 
     terminal, summary, page = texts
     for stage, label in EFFECTS.items():
@@ -226,7 +195,8 @@ def test_a_measurement_after_an_edit_does_not_blame_the_empty_block(clone, captu
     apply(replacements)
     restore(capture)
 
-    texts, pictures = read_reports(clone)
+    texts = read_reports(clone)
+    pictures = draw_pictures(clone)
 
     line = find_line(f"predict: all([order == {ARTICLE_ORDER}")
     explanation = f"{EXPLANATION}: write yours in predict (CLAIM.md line {line}) and in falsify."
@@ -246,7 +216,7 @@ def test_a_measurement_after_an_edit_does_not_blame_the_empty_block(clone, captu
 def test_an_undone_edit_brings_no_advice_to_edit_the_claim(clone):
     restore("400-mib")
 
-    texts, _ = read_reports(clone)
+    texts = read_reports(clone)
 
     for text in texts:
         assert "changed since it was measured" in text
@@ -258,7 +228,7 @@ def test_no_headline_takes_another_pod_for_the_same_pod_without_the_block(clone)
     apply([(control % ("500m", 1), control % ("100m", 2))])
     restore("cpu-control")
 
-    texts, _ = read_reports(clone)
+    texts = read_reports(clone)
 
     for text in texts:
         assert f"{EFFECTS['cpu']}: 31.8% on v1.34.12" in text

@@ -13,10 +13,10 @@ from lab.claims import history
 from lab.experiment.loading import read_experiment
 from lab.report import article_claims as article
 from lab.stages import by_name
+from tests.cli.edited_clone import CASES, apply, draw_pictures, flatten, lab, read_reports
 from tests.cli.replayed_clone import Clone
-from tests.cli.test_edited_pods import CASES, apply, flatten, lab, read_reports
-from tests.cli.test_reference import measure
 from tests.conftest import ROOT
+from tests.helpers.reference_clone import measure
 
 VERSION = "v1.34.12"
 HEADING = "A pod with resources: {}"
@@ -69,7 +69,8 @@ def test_only_the_stages_of_a_pod_without_the_block_lose_their_headlines(clone, 
     replace_block(pod, line)
     measure_todays_files(*HEADLINES)
 
-    texts, pictures = read_reports(clone)
+    texts = read_reports(clone)
+    pictures = draw_pictures(clone)
 
     terminal, summary, page = texts
     kept = [stage for stage in HEADLINES if stage not in stages]
@@ -88,7 +89,7 @@ def test_another_edit_of_an_emp_pod_keeps_the_headline(clone):
     apply([('{ cpu = "200m", memory = "256Mi" }', '{ cpu = "300m", memory = "256Mi" }')])
     measure_todays_files("class")
 
-    texts, _ = read_reports(clone)
+    texts = read_reports(clone)
 
     assert [(HEADING in text, list_headed_stages(text)) for text in texts] == [(True, ["class"])] * 3
 

@@ -1,23 +1,17 @@
 """The command line: invalid arguments give a one-line error and exit code 2, before anything starts."""
 
-import json
-import shutil
-import subprocess
-import sys
-
 import pytest
 
 from lab.cli.main import COMMANDS, main
 from lab.core.model import EXIT_OK, EXIT_USAGE
-from tests.conftest import ROOT
-
-VERSIONS = ("--versions", "v1.37.1")
-
-
-@pytest.fixture(autouse=True)
-def repository(monkeypatch):
-    """Run in a folder that has its own experiment."""
-    monkeypatch.chdir(ROOT)
+from tests.cli.shared_checks import (
+    VERSIONS,
+    check_invalid_arguments_are_reported_in_one_line,
+    check_stdout_is_valid_json_with_the_expected_keys,
+    repository,  # noqa: F401
+    results,  # noqa: F401
+    run_fresh,
+)
 
 
 @pytest.mark.matrix
@@ -44,12 +38,7 @@ def repository(monkeypatch):
     ],
 )
 def test_invalid_arguments_are_reported_in_one_line(capfd, args, message):
-    assert main(args) == EXIT_USAGE
-    out, err = capfd.readouterr()
-    assert out == ""
-    assert err.startswith("error: ")
-    assert message in err
-    assert err.count("\n") == 1, err
+    check_invalid_arguments_are_reported_in_one_line(capfd, args, message)
 
 
 def test_a_plan_starts_nothing(capfd, tmp_path):
@@ -57,12 +46,6 @@ def test_a_plan_starts_nothing(capfd, tmp_path):
     assert main(["plan", *VERSIONS, "--gate-leg", "v1.37.1:MemoryQoS=false", "--results", str(results)]) == EXIT_OK
     assert "v1.37.1 MemoryQoS=false" in capfd.readouterr().out
     assert not results.exists()
-
-
-@pytest.fixture
-def results(tmp_path):
-    """A copy, because `lab summary` writes to the results folder."""
-    return shutil.copytree(ROOT / "results", tmp_path / "results")
 
 
 @pytest.mark.matrix
@@ -76,10 +59,7 @@ def results(tmp_path):
     ],
 )
 def test_stdout_is_valid_json_with_the_expected_keys(capfd, monkeypatch, results, args, keys):
-    monkeypatch.setattr("lab.kubernetes.Kubernetes.probe_download", lambda *_: None)
-    main([*args, "--json", *(["--results", str(results)] if args[0] in ("plan", "summary", "diff") else [])])
-    data = json.loads(capfd.readouterr().out)
-    assert keys <= (data[0] if isinstance(data, list) else data).keys()
+    check_stdout_is_valid_json_with_the_expected_keys(capfd, monkeypatch, results, args, keys)
 
 
 @pytest.mark.parametrize(("name", "code"), [(".gitattributes", 0), ("CLAIM.md", 2), ("manifests/web.yaml", 2)])
@@ -90,15 +70,6 @@ def test_new_overwrites_nothing(tmp_path, name, code):
     assert main(["new", str(tmp_path)]) == code
     assert (tmp_path / name).read_text() == "mine"
     assert (set(tmp_path.rglob("*")) == before) == (code == EXIT_USAGE)
-
-
-def run_fresh(*argv):
-    """Return the output of a command in a new process, and the modules that it imported."""
-    script = "import sys; from lab.cli.main import main; main(); print(*sys.modules, file=sys.stderr)"
-    result = subprocess.run(
-        [sys.executable, "-c", script, *argv], capture_output=True, text=True, check=True, timeout=60
-    )
-    return result.stdout, set(result.stderr.split())
 
 
 def test_help_lists_all_subcommands_and_imports_none():

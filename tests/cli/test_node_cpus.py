@@ -2,22 +2,8 @@
 
 import pytest
 
-from lab.cli.main import main
 from lab.core.model import EXIT_OK, EXIT_USAGE
-
-PLAN = "plan --versions v1.37.1 --stage class"
-
-
-@pytest.fixture
-def lab(experiment, monkeypatch, capfd):
-    def run(line, cpus, engine="user-mode"):
-        monkeypatch.setenv("LAB_ACCEL", engine)
-        monkeypatch.delenv("LAB_ARTIFACTS", raising=False)
-        (experiment.folder / "manifests/cases.toml").write_text(f"[node]\ncpus = {cpus}\n")
-        code = main(line.split())
-        return code, " ".join("".join(capfd.readouterr()).split())
-
-    return run
+from tests.cli.cpu_limit import PLAN, check_user_mode_linux_has_eight_cpus, lab  # noqa: F401
 
 
 @pytest.mark.parametrize(
@@ -29,9 +15,7 @@ def lab(experiment, monkeypatch, capfd):
     ],
 )
 def test_user_mode_linux_has_eight_cpus(lab, line, setting):
-    code, output = lab(line, 9)
-    assert f"{setting}: without KVM a node has 8 CPUs at most, not 9" in output
-    assert code == EXIT_USAGE
+    check_user_mode_linux_has_eight_cpus(lab, line, setting)
 
 
 @pytest.mark.parametrize(

@@ -9,9 +9,9 @@ from xml.etree import ElementTree
 import pytest
 
 from lab.core.model import EXIT_FALSIFIED
+from tests.cli.edited_clone import CASES, THRESHOLD, apply, lab, read_reports
 from tests.cli.replayed_clone import Clone
-from tests.cli.test_edited_pods import CASES, THRESHOLD, apply, lab, read_reports
-from tests.cli.test_reference import measure
+from tests.helpers.reference_clone import measure
 
 VERSION = "v1.34.12"
 REASON = "changed since it was measured"
@@ -72,10 +72,10 @@ def test_only_the_claims_of_the_edited_stage_are_unknown_until_the_edit_is_undon
 
 
 def test_no_report_is_headed_by_an_outdated_claim(measured):
-    assert [HEADLINE in text for text in read_reports(measured)[0]] == [True] * 3
+    assert [HEADLINE in text for text in read_reports(measured)] == [True] * 3
     apply([THRESHOLD])
 
-    texts, _ = read_reports(measured)
+    texts = read_reports(measured)
 
     for text in texts:
         assert REASON in text

@@ -5,7 +5,7 @@ import yaml
 
 from lab.cli.main import main
 from tests.e2e.oracles import format_claim
-from tests.stages.common.admissions.test_placement import build, build_pod
+from tests.helpers.namespaced_objects import build, build_pod
 
 
 @pytest.mark.parametrize(("host", "is_reachable"), [("db.data.svc", True), ("db.shop.svc", False), ("db", False)])

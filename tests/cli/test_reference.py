@@ -2,7 +2,6 @@
 
 import json
 import shutil
-from dataclasses import replace
 from pathlib import Path
 from xml.etree import ElementTree
 
@@ -10,61 +9,16 @@ import pytest
 
 from lab.claims import history
 from lab.cli.main import main
-from lab.core.model import EXIT_NODE, EXIT_OK, EXIT_RESULTS, Stamp
+from lab.core.model import EXIT_NODE, EXIT_OK, EXIT_RESULTS
 from lab.experiment.templates import TEMPLATES
 from lab.report.junit import REFERENCE_NOTE
 from lab.results.reference import IMPORTED
-from lab.results.store import Store
-from tests.cli.run.test_command import RUN
-from tests.cli.run.test_report import fail_to_install
+from tests.cli.class_runs import RUN, fail_to_install
 from tests.conftest import ROOT
 from tests.helpers import bundled_results
-from tests.helpers.git import Repository
+from tests.helpers.reference_clone import LATER, clone, lab, measure  # noqa: F401
 
 BEFORE_THE_RELEASE = "2026-12-01T00:00:00.000+00:00"
-LATER = "2027-01-01T00:00:00.000+00:00"
-
-
-@pytest.fixture
-def clone(tmp_path, monkeypatch):
-    """The bundled experiment with the reference of its class and cpu stages."""
-    folder = tmp_path / "clone"
-    bundled_results.copy_experiment(folder, stages=("class", "cpu"))
-    Repository(folder).squash(1_700_000_000)
-    monkeypatch.chdir(folder)
-    monkeypatch.setattr("lab.report.summary.chart_files.render_file", lambda *_: b"<svg/>")
-    return folder
-
-
-def measure(version, stage="class", *, results="results", started=LATER, engine=None, inputs=(), refutes=False, **more):
-    """Store a copy of a reference attempt as the user's. If it ``refutes`` the article, no pod is BestEffort."""
-    (shipped,) = [
-        attempt
-        for attempt in bundled_results.list_attempts()
-        if (attempt.cell.label, attempt.stage) == (version, stage)
-    ]
-    facts = shipped.environment.must_agree | ({"engine": engine} if engine else {}) | more.pop("facts", {})
-    writer = Store(Path(results)).begin(
-        cell=shipped.cell,
-        stage=stage,
-        stamp=Stamp(inputs=shipped.stamp.inputs | dict(inputs)),
-        environment=replace(shipped.environment, must_agree=facts),
-        run_id=more.pop("run_id", "mine"),
-        quick=False,
-        extra={key: value for key, value in shipped.extra.items() if key != "sources"} | {"revision": 16},
-        started=started,
-        **{"claim_digests": shipped.claim_digests} | more,
-    )
-    for name, text in shipped.raw().items():
-        writer.save(name, text.replace('"BestEffort"', '"Burstable"') if refutes else text)
-    return writer.seal()
-
-
-def lab(capfd, *arguments, code=EXIT_OK):
-    capfd.readouterr()
-    assert main(list(arguments)) == code
-    output = capfd.readouterr()
-    return " ".join((output.out + output.err).split())
 
 
 def test_a_fresh_clone_has_a_summary_that_says_whose_it_is(clone, capfd):

@@ -18,7 +18,7 @@ from tests.cli.conftest import CLAIM, POD
 from tests.conftest import ROOT
 from tests.helpers.captures import EXPERIMENT
 from tests.helpers.git import Repository
-from tests.released.test_released import RESTS_ON_STAND_IN
+from tests.released.stored_readings import RESTS_ON_STAND_IN
 
 
 @pytest.fixture

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.stages.common.admissions.test_placement import build_pod, load
+from tests.helpers.namespaced_objects import build_pod, load
 
 PORTS = [{"containerPort": 80}, {"containerPort": 2222, "hostPort": 22}]
 SHARED = {"hostNetwork": True, "automountServiceAccountToken": False, "enableServiceLinks": False}

@@ -1,15 +1,11 @@
 """The substitution table. tests/rules/test_api_servers.py checks it against the API server's schema."""
 
-from pathlib import Path
-
 import pytest
 
 from lab.experiment.cases import Case
 from lab.experiment.loading import assemble_experiment
 from lab.experiment.render import render_pod
 from lab.experiment.substitution.table import substitute
-
-AWKWARD = Path(__file__).with_name("awkward.yaml")
 
 
 def apply(load=None, objects=None, **spec):

@@ -4,76 +4,33 @@ Set LAB_TEST_SEED to generate other values.
 """
 
 import json
-import os
-import re
-from dataclasses import replace
-from itertools import count
-from random import Random
-from types import SimpleNamespace
 
 import pytest
 
-from lab.core.model import Cell
 from lab.experiment.loading import read_experiment
-from lab.kubernetes.binaries.releases import Releases
-from lab.kubernetes.upstream import api_server
 from lab.stages import by_name, dry_run, quota
 from lab.workload_stages.steps.actions import execute
-from tests.conftest import NEWEST
+from tests.experiment.generated_values import (
+    NAMES,
+    RANDOM,
+    STRINGS,
+    ask_kubectl,
+    build_cluster,
+    kubectl,  # noqa: F401
+    name,  # noqa: F401
+    plain,  # noqa: F401
+    read_stored,
+    select_values,
+    write_config_map,
+    write_entries,
+    write_pod,
+)
 from tests.helpers.preparation import build_context
-from tests.helpers.scalars import generate_plain, generate_strings, quote, quote_for_toml
+from tests.helpers.scalars import generate_plain, quote, quote_for_toml
 
-RANDOM = Random(os.environ.get("LAB_TEST_SEED", "1"))
-STRINGS = generate_strings(RANDOM, 40)
 PLAIN = generate_plain(RANDOM, 150)
 SCALARS = [*PLAIN, *map(quote, STRINGS)]
-NAMES = (f"case-{number}" for number in count())
-SETUP = """\
-apiVersion: v1
-kind: Namespace
-metadata: {name: lab}
----
-apiVersion: v1
-kind: ServiceAccount
-metadata: {name: default, namespace: lab}
----
-apiVersion: apiextensions.k8s.io/v1
-kind: CustomResourceDefinition
-metadata: {name: bags.example.com}
-spec:
-  group: example.com
-  names: {kind: Bag, plural: bags}
-  scope: Namespaced
-  versions:
-  - name: v1
-    served: true
-    storage: true
-    schema: {openAPIV3Schema: {type: object, x-kubernetes-preserve-unknown-fields: true}}
-"""
-"""A Bag stores any key and any value."""
 IDLE = "[cases.idle]\n"
-
-
-@pytest.fixture(scope="module")
-def plain(cache, artifacts):
-    """kubectl without the lab's HTTP client."""
-    releases = Releases(cache=cache, artifacts=artifacts, progress=print)
-    with api_server.start(cache, releases, Cell(distro="upstream", version=NEWEST)) as server:
-        server.wait_ready()
-        server.kubectl.create(SETUP)
-        server.kubectl.call("wait", "--for=condition=Established", "crd/bags.example.com")
-        yield SimpleNamespace(kubectl=replace(server.kubectl, api=None), local=server.kubectl)
-
-
-@pytest.fixture(params=["local", "k3s"])
-def kubectl(request, plain):
-    """Local nodes send common requests over HTTP, and k3s gets all of them from kubectl."""
-    return plain.local if request.param == "local" else plain.kubectl
-
-
-@pytest.fixture
-def name():
-    return next(NAMES)
 
 
 @pytest.fixture
@@ -90,27 +47,6 @@ def open_stage(tmp_path):
     return open_with
 
 
-def build_cluster(kubectl):
-    node = SimpleNamespace(host=SimpleNamespace(run=lambda command: None))
-    return SimpleNamespace(kubectl=kubectl, node=node, check_processes=lambda: None)
-
-
-def ask_kubectl(plain, manifest, *, check=True):
-    """Return the objects that `kubectl create` would store."""
-    args = ("create", "--dry-run=server", "-n", "lab", "-o", "json", "-f", "-")
-    output = plain.kubectl.call(*args, stdin=manifest, check=check).stdout
-    return [json.loads(text) for text in re.split(r"(?m)^(?=\{)", output) if text]
-
-
-def read_stored(plain, path, name, namespace="lab"):
-    group = "apis/example.com/v1" if path == "bags" else "api/v1"
-    return json.loads(plain.local.raw(f"/{group}/namespaces/{namespace}/{path}/{name}"))
-
-
-def write_entries(scalars, indent):
-    return "".join(f"{' ' * indent}k{number}: {scalar}\n" for number, scalar in enumerate(scalars))
-
-
 def write_content():
     """Return every scalar as a value and as a key."""
     keys = "".join(f"  - ? {scalar}\n    : 1\n" for scalar in SCALARS)
@@ -119,44 +55,6 @@ def write_content():
 
 def write_bag(name, content=""):
     return f"apiVersion: example.com/v1\nkind: Bag\nmetadata: {{name: {name}}}\n{content}"
-
-
-def write_config_map(name):
-    data = write_entries(map(quote, STRINGS), 2)
-    return f"apiVersion: v1\nkind: ConfigMap\nmetadata: {{name: {name}}}\ndata:\n  on: 12:30\n  0x1f: =\n{data}"
-
-
-def write_pod(name):
-    variables = "".join(f"    - {{name: V{number}, value: {quote(text)}}}\n" for number, text in enumerate(STRINGS))
-    return f"""\
-apiVersion: v1
-kind: Pod
-metadata:
-  name: {name}
-  annotations:
-    y: 2026-03-01T10:00:00Z
-    1.0: 12:30
-    script: |
-      echo 🚀
-        echo "="
-{write_entries(map(quote, STRINGS), 4)}\
-spec:
-  activeDeadlineSeconds: 1e3
-  securityContext: {{fsGroup: 0o644, supplementalGroups: [08, 1_000, 0x1f, 2.0]}}
-  containers:
-  - name: app
-    image: lab.local/busybox:1
-    resources: {{requests: {{cpu: 0.10, memory: 1e8}}}}
-    env:
-{variables}"""
-
-
-def select_values(pod):
-    """Return the fields of ``write_pod``."""
-    spec = pod["spec"]
-    container = spec["containers"][0]
-    annotations = {key: value for key, value in pod["metadata"]["annotations"].items() if "/" not in key}
-    return annotations, spec["activeDeadlineSeconds"], spec["securityContext"], container["resources"], container["env"]
 
 
 def run_steps(ctx):

@@ -14,6 +14,10 @@ def read_raw(folder):
     return {path.name: path.read_text() for path in (ROOT / folder).iterdir()}
 
 
+def read_capture(stage):
+    return read_raw(f"tests/data/captures/v1.37.1/{stage}")
+
+
 def set_fields(obj, fields):
     """Set the values at paths such as ``spec.containers.0.name``. ABSENT removes a field."""
     for path, value in fields.items():

@@ -7,14 +7,13 @@ from lab.experiment.loading import read_experiment
 from lab.experiment.schema import Patch
 from lab.manifest.read import Item, SourceText, read
 from lab.manifest.yaml_values import MAX_DEPTH
+from tests.manifest.excessive_yaml import CIRCULAR, DEEP
 
 
 def nest(depth, value="1"):
     return "{a: " * depth + value + "}" * depth
 
 
-DEEP = "[" * 5000 + "]" * 5000
-CIRCULAR = "a: &a [*a]"
 EXPANDING = "a0: &a0 [x]\n" + "".join(f"a{n + 1}: &a{n + 1} [{f'*a{n}, ' * 9}]\n" for n in range(12))
 
 

@@ -1,7 +1,6 @@
 """The manual's links, and the README's commands that need no node."""
 
 import re
-import shlex
 import shutil
 
 import pytest
@@ -10,6 +9,7 @@ from lab.cli.main import COMMANDS, main
 from lab.terminal import console
 from tests.helpers.captures import ROOT
 from tests.helpers.stored_files import find_files
+from tests.project.readme import CODE_BLOCK, README, list_readme_commands
 
 MANUAL = find_files(ROOT, "docs/**/*.md")
 PAGES = [
@@ -21,22 +21,12 @@ PAGES = [
     *find_files(ROOT, "experiments/*/CLAIM.md"),
     ROOT / "tests/README.md",
 ]
-README = (ROOT / "README.md").read_text()
-CODE_BLOCK = re.compile(r"^```(\w*)\n(.*?)^```", re.MULTILINE | re.DOTALL)
 GITHUB_COLUMNS = 80
 
 
 def list_anchors(page):
     headings = re.findall(r"^#+ (.+)", page.read_text(), re.MULTILINE)
     return [re.sub(r"[^\w -]", "", heading.lower()).replace(" ", "-") for heading in headings]
-
-
-def list_readme_commands():
-    commands = []
-    for language, block in CODE_BLOCK.findall(README):
-        if language == "sh":
-            commands += re.findall(r"\blab ([^#\n]+)", block)
-    return [shlex.split(command) for command in commands]
 
 
 @pytest.mark.parametrize("page", sorted(PAGES), ids=lambda page: str(page.relative_to(ROOT)))

@@ -15,7 +15,7 @@ from lab.results.reading import Reading, read_all
 from tests.conftest import ROOT
 from tests.helpers import bundled_results
 from tests.helpers.captures import EXPERIMENT
-from tests.report.summary.test_layout import analyse
+from tests.report.bundled_analysis import analyse
 
 CLAIMS = history.read(ROOT / "CLAIM.md")
 BY_ID = {claim.id: claim for claim in CLAIMS.claims}

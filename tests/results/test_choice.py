@@ -12,14 +12,14 @@ from lab.results.importing import plan_import, store_offers
 from lab.results.reading import read_all
 from lab.results.store import Store
 from tests.helpers.captures import claims
-from tests.results.test_identity import CLASS, EDITED_WEB, LOCAL, NEW, OLD, make_lab, measure  # noqa: F401
+from tests.results.stamped_attempts import CLASS, EDITED_WEB, LOCAL, NEW, OLD, make_lab, measure  # noqa: F401
 
 SHIPPED_RUN = "20261226T085727Z-3cb5"
 ONE_REPETITION = {"param/repetitions": 1}
 
 
 @pytest.fixture
-def lab(make_lab):  # noqa: F811
+def lab(make_lab):
     return make_lab()
 
 
@@ -60,7 +60,7 @@ def test_the_reference_fills_what_the_user_has_not_measured_validly(lab):
     assert list_chosen(lab) == [user_attempt, shipped]
 
 
-def test_other_inputs_set_aside_only_the_reference_of_the_same_environment(lab, make_lab):  # noqa: F811
+def test_other_inputs_set_aside_only_the_reference_of_the_same_environment(lab, make_lab):
     beside = ship(lab, OLD)
     elsewhere = ship(make_lab(facts=LOCAL | {"provider": "host"}), OLD)
     user_attempt = measure(lab, inputs=ONE_REPETITION)
@@ -71,7 +71,7 @@ def test_other_inputs_set_aside_only_the_reference_of_the_same_environment(lab, 
     assert choice.set_aside == ((beside, ("param/repetitions",)),)
 
 
-def test_edited_files_set_the_reference_aside_once_the_user_has_results(lab, make_lab):  # noqa: F811
+def test_edited_files_set_the_reference_aside_once_the_user_has_results(lab, make_lab):
     shipped = ship(lab, OLD)
     edited = make_lab(EDITED_WEB, facts=LOCAL | {"provider": "host"})
     assert list_chosen(edited) == [shipped]

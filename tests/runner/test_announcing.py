@@ -10,7 +10,7 @@ from lab.results.store import Store
 from lab.runner import dask_workers
 from lab.stages.common.contract import Options
 from lab.terminal.progress import TerminalDisplay
-from tests.runner.test_run import NEW, OLD, lab, notes, plan, raising, replaying, run, usual_signals  # noqa: F401
+from tests.runner.fakes import NEW, OLD, lab, notes, plan, raising, replaying, run, usual_signals  # noqa: F401
 
 RESULT = "the class stage ended with 3 claims held. On Kubernetes"
 AFFECTED = f"v1.34.12: {RESULT} 1.34 an empty pod-level resources: {{}} makes a pod BestEffort."
@@ -18,7 +18,7 @@ FIXED = f"v1.37.1: {RESULT} 1.37 a pod with an empty resources: {{}} gets the cl
 
 
 @pytest.fixture
-def announcing(lab):  # noqa: F811
+def announcing(lab):
     display = TerminalDisplay()
     return replace(lab, display=display, log=display.say, announces_results=True)
 

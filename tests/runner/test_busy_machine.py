@@ -13,9 +13,8 @@ from lab.parsers.starvation import LOAD_FILE, Bottleneck, Starvation, Waits
 from lab.runner import busy_machine, monitor
 from lab.stages import by_name
 from lab.stages.common.other_work.load_log import LoadLog
-from tests.runner.test_run import lab, notes, plan, raising, replaying, run, usual_signals  # noqa: F401
+from tests.runner.fakes import lab, notes, plan, raising, replaying, run, usual_signals  # noqa: F401
 
-# ruff: noqa: F811
 STARVED = Starvation(cause=Bottleneck.MACHINE, seconds=60, waited_s=45, ran_s=15, other_cores=1.7)
 
 

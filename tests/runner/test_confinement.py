@@ -19,10 +19,8 @@ from lab.stages import by_name
 from lab.stages.common.other_work.load_log import LoadLog
 from tests.helpers.load import sample_confined
 from tests.helpers.own_core import list_schedules, read_schedule
-from tests.runner.test_run import NEW, lab, notes, plan, replaying, usual_signals  # noqa: F401
-from tests.runner.test_wiring import change_node, with_experiment
+from tests.runner.fakes import NEW, change_node, lab, notes, plan, replaying, usual_signals, with_experiment  # noqa: F401
 
-# ruff: noqa: F811
 CPUS = sorted(os.sched_getaffinity(0))[:2]
 pytestmark = pytest.mark.skipif(len(CPUS) < 2, reason="needs two CPUs")
 

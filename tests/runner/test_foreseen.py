@@ -7,7 +7,7 @@ import pytest
 from lab.runner.foreseen import list_size_warnings, list_wait_warnings
 from lab.stages import by_name
 from lab.stages.eviction.threshold import build_kubelet_settings
-from tests.claims.stand_ins.test_omissions import build_deployment, load
+from tests.helpers.replicated_workloads import build_deployment, load
 
 
 def warn_of_size(folder, stage, cases="", **requests):

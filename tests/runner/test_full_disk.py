@@ -23,9 +23,8 @@ from lab.preparation.images import skopeo
 from lab.preparation.images.cache import ImageCache
 from lab.preparation.images.node import NodeImages
 from lab.runner import disk_space
-from tests.runner.test_run import NEW, OLD, lab, notes, plan, raising, replaying, run, usual_signals  # noqa: F401
+from tests.runner.fakes import NEW, OLD, lab, notes, plan, raising, replaying, run, usual_signals  # noqa: F401
 
-# ruff: noqa: F811
 FULL = "this machine's disk with /cache ran full"
 
 

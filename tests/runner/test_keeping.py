@@ -4,10 +4,7 @@ import json
 from unittest.mock import Mock
 
 from lab.runner.lifecycle import measure_cell
-from tests.runner.test_run import NEW, lab, notes, plan, replaying, usual_signals  # noqa: F401
-from tests.runner.test_wiring import change_cluster, with_experiment
-
-# ruff: noqa: F811
+from tests.runner.fakes import NEW, change_cluster, lab, notes, plan, replaying, usual_signals, with_experiment  # noqa: F401
 
 
 def test_a_quota_in_kube_system_does_not_apply_while_dns_is_added(lab, notes, tmp_path):

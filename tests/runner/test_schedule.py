@@ -11,7 +11,7 @@ from lab.runner import cores, schedule
 from lab.runner.estimate import estimate_duration
 from lab.stages import by_name
 from tests.helpers.captures import cell_of
-from tests.runner.test_run import NEW, OLD, lab, notes, plan, replaying, run  # noqa: F401
+from tests.runner.fakes import NEW, OLD, lab, notes, plan, replaying, run  # noqa: F401
 
 THREE = (OLD, cell_of("v1.36.5"), NEW)
 
@@ -31,7 +31,7 @@ def hyperthreaded(count):
         (16, 3, 1, [("class cpu", 1, 0)]),
     ],
 )
-def test_nodes_measure_cpu_together_only_on_cores_of_their_own(lab, monkeypatch, count, cells, requested, batches):  # noqa: F811
+def test_nodes_measure_cpu_together_only_on_cores_of_their_own(lab, monkeypatch, count, cells, requested, batches):
     monkeypatch.setattr(cores, "list_cores", lambda: hyperthreaded(count))
     monkeypatch.setattr(schedule, "count_parallel_nodes", lambda memory_mib, vcpus: 8)
     lab.provider.several = True
@@ -57,14 +57,14 @@ def test_sets_are_disjoint_keep_siblings_together_and_leave_spare_cores():
 @pytest.mark.parametrize(
     ("available", "requested", "parallel"), [(10, None, 4), (2, None, 2), (None, None, 3), (None, 4, 4), (10, 1, 1)]
 )
-def test_droplets_run_in_parallel_within_the_limit(lab, available, requested, parallel):  # noqa: F811
+def test_droplets_run_in_parallel_within_the_limit(lab, available, requested, parallel):
     provider = Mock(is_local=False, several=True, count_available=lambda: available)
     planned = plan(by_name["cpu"], cells=(*THREE, cell_of("v1.35.12")))
     assert schedule.set_parallel(planned, replace(lab, provider=provider), requested).parallel == parallel
 
 
 @pytest.mark.skipif(len(os.sched_getaffinity(0)) < 2, reason="needs two CPUs")
-def test_every_cell_runs_on_its_set_of_cpus(lab, notes):  # noqa: F811
+def test_every_cell_runs_on_its_set_of_cpus(lab, notes):
     first, second, *_ = sorted(os.sched_getaffinity(0))
     stage = replaying("class", lambda: notes.add("cpus:" + ",".join(map(str, os.sched_getaffinity(0)))), quiet=True)
     sets = frozenset({first}), frozenset({second})
@@ -78,7 +78,7 @@ def test_the_load_of_other_cpus_is_not_counted():
     assert [sum_cpu_times(stat, cpus) for cpus in ({0, 2}, {7})] == ["cpu 101 202", "cpu 111 222"]
 
 
-def test_estimates_use_only_the_records_of_this_machine(lab, monkeypatch):  # noqa: F811
+def test_estimates_use_only_the_records_of_this_machine(lab, monkeypatch):
     planned = plan(replaying("class"))
     default = estimate_duration(planned, lab)
     run(planned, lab)

@@ -16,9 +16,8 @@ from lab.runner.attempt import store_attempt
 from lab.runner.cell_run import CellRun
 from lab.stages import by_name
 from tests.conftest import ROOT
-from tests.runner.test_run import lab, notes, plan  # noqa: F401
+from tests.runner.fakes import lab, notes, plan  # noqa: F401
 
-# ruff: noqa: F811
 RECORDED = Store(ROOT / "experiments/resize/results").attempts(stage="steps")[-1]
 EXIT = ComponentExit("kubelet was killed by SIGKILL")
 LOST = ConnectionLost("had not returned after 5 minutes")

@@ -9,7 +9,7 @@ from lab.claims.language import Claim
 from lab.core.model import Verdict
 from lab.runner import claim_check
 from lab.stages import by_name, ignored_settings
-from tests.conftest import ROOT
+from tests.helpers.raw import read_capture
 from tests.stages.requests.scenarios import UPSTREAM, Scenario
 
 PODS = "cases.cache = {}\ncases.db = { memory_mib = 40 }\ncases.leaky = { memory_mib = 500 }\n"
@@ -27,10 +27,6 @@ def load(folder, cases):
 
 def claim_that(stage, text):
     return Claim(id="it", title="It", stage=stage, when="True", predict=text, falsify=f"not ({text})", line=1)
-
-
-def read_capture(stage):
-    return {path.name: path.read_text() for path in (ROOT / "tests/data/captures/v1.37.1" / stage).iterdir()}
 
 
 def judge_one(stage, text, raw):

@@ -11,9 +11,8 @@ from lab.experiment.loading import assemble_experiment
 from lab.runner.cells import make_cells
 from lab.runner.validation import check_provider, validate
 from lab.stages import by_name
-from tests.runner.test_run import NEW, lab, notes, plan, raising  # noqa: F401
+from tests.runner.fakes import NEW, lab, notes, plan, raising  # noqa: F401
 
-# ruff: noqa: F811
 APP = {"name": "app"}
 READ_ONLY = {"name": "app", "securityContext": {"readOnlyRootFilesystem": True}}
 

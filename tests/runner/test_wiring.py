@@ -4,7 +4,6 @@ import os
 import signal
 import threading
 import time
-from contextlib import contextmanager
 from dataclasses import replace
 from pathlib import Path
 from unittest.mock import Mock
@@ -12,45 +11,27 @@ from unittest.mock import Mock
 import pytest
 
 from lab.core.model import EXIT_NODE, EXIT_OK, Interrupted, NodeError, NodeFault, TransportError, UsageError
-from lab.experiment.cases import Case
-from lab.experiment.loading import assemble_experiment
 from lab.preparation.images.node import NodeImages
 from lab.runner import lifecycle, monitor, pauses
 from lab.runner.lifecycle import measure_cell
 from lab.runner.run import run_plan
 from lab.stages import by_name
-from tests.runner.test_run import NEW, OLD, lab, notes, plan, raising, replaying, run, usual_signals  # noqa: F401
+from tests.runner.fakes import (
+    NEW,
+    OLD,
+    change_cluster,
+    change_node,
+    lab,  # noqa: F401
+    notes,  # noqa: F401
+    plan,
+    raising,
+    replaying,
+    run,
+    usual_signals,  # noqa: F401
+    with_experiment,
+)
 
-# ruff: noqa: F811
 SERVICE = {"apiVersion": "v1", "kind": "Service", "metadata": {"name": "web"}}
-
-
-def with_experiment(lab, folder, *, quota_namespace="", objects=(), **node):
-    """Return the lab with an experiment of one pod, and ``node`` as its [node] table."""
-    cases = {"web": Case(name="web", spec={"containers": [{"name": "app"}]}, quota_namespace=quota_namespace)}
-    if objects:
-        cases["objects"] = Case(template="", objects=objects)
-    return replace(lab, experiment=assemble_experiment(folder, {"node": node}, cases))
-
-
-def change_cluster(lab, **changes):
-    install = lab.kubernetes.install
-    lab.kubernetes.install = lambda *args, **kwargs: replace(install(*args, **kwargs), **changes)
-
-
-def change_node(lab, **changes):
-    """Change fields of the node. Return the list that receives the arguments of each request for one."""
-    create = lab.provider.node
-    requests = []
-
-    @contextmanager
-    def node(name, **arguments):
-        requests.append(arguments)
-        with create(name, **arguments) as created:
-            yield replace(created, **changes)
-
-    lab.provider.node = node
-    return requests
 
 
 def test_a_later_cell_is_confined_to_the_cores_that_an_earlier_one_has_freed(lab, notes, monkeypatch):

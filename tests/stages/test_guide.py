@@ -16,7 +16,7 @@ from tests.helpers.raw import decide, read_raw
 from tests.stages.requests import responses
 from tests.stages.requests.recording import record
 from tests.stages.requests.scenarios import WEB, Scenario
-from tests.stages.requests.test_stamped_scripts import find_unstamped
+from tests.stages.requests.used_scripts import find_unstamped
 
 GUIDE = (ROOT / "contributing/stages.md").read_text()
 (CLAIM,) = re.findall(r"(?s)```yaml\n.*?```\n", GUIDE)

@@ -8,9 +8,8 @@ from lab.results.store import Store
 from lab.rules.cgroups import compute_cpu_max
 from lab.stages import kernel
 from tests.helpers.captures import ROOT, edit_json, edit_text
-from tests.helpers.raw import ABSENT, edit_pod
+from tests.helpers.raw import ABSENT, edit_pod, read_capture
 from tests.helpers.stored_files import find_files, read_stored_raw
-from tests.runner.test_surroundings import read_capture
 
 RESULTS = [
     path.with_name("results")

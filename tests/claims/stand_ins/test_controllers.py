@@ -16,7 +16,7 @@ from lab.runner.claim_check import list_warnings
 from lab.stages import by_name
 from lab.stages.common.cluster_state import read_state
 from lab.workload_stages.steps.states import is_short_of_disk
-from tests.claims.stand_ins.test_omissions import build_deployment, build_quota, load
+from tests.helpers.replicated_workloads import build_deployment, build_quota, load
 
 STAGE = by_name["steps"]
 START_S = 1000.0

@@ -9,7 +9,7 @@ from lab.core.reads import Read
 from lab.experiment.substitution.pod_state import PodState
 from lab.stages import by_name
 from lab.stages.common.cluster_state import ClusterState
-from tests.claims.stand_ins.test_omissions import build_deployment, build_quota, load
+from tests.helpers.replicated_workloads import build_deployment, build_quota, load
 
 STEPS = """steps = [
     { name = "a", apply = ["first", "other"] },

@@ -4,34 +4,20 @@ import json
 from dataclasses import replace
 
 import pytest
-import yaml
 from msgspec import to_builtins
 
 from lab.claims.language import Claim
 from lab.claims.stand_ins.planned import plan_stand_ins
 from lab.claims.stand_ins.written import read_written
 from lab.core.reads import Read
-from lab.experiment.loading import read_experiment
 from lab.runner.claim_check import list_warnings
 from lab.stages import by_name
 from lab.stages.common.cluster_state import ClusterState
 from lab.stages.quota import has_default_quota
+from tests.helpers.replicated_workloads import build_deployment, build_quota, load
 
 STEPS = 'steps = [{ name = "a", apply = ["first"] }, { name = "b", apply = ["second"] }%s]\n'
 PRESS = ', { name = "short", press = { available = "1Gi", once = true }, until = "60 s" }'
-
-
-def build_deployment(name, replicas=1, *, spec=(), container=(), **requests):
-    labels = {"app": name}
-    containers = [{"name": "app", "image": "any", "resources": {"requests": requests}, **dict(container)}]
-    template = {"metadata": {"labels": labels}, "spec": {"containers": containers, **dict(spec)}}
-    fields = {"replicas": replicas, "selector": {"matchLabels": labels}, "template": template}
-    return {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": name}, "spec": fields}
-
-
-def build_quota(hard, namespace=None):
-    metadata = {"name": "team", **({"namespace": namespace} if namespace else {})}
-    return {"apiVersion": "v1", "kind": "ResourceQuota", "metadata": metadata, "spec": {"hard": hard}}
 
 
 def build_webhook(kind, resources=("pods",), group="", operation="CREATE", **fields):
@@ -44,13 +30,6 @@ def build_webhook(kind, resources=("pods",), group="", operation="CREATE", **fie
         "metadata": {"name": "judge"},
         "webhooks": [webhook],
     }
-
-
-def load(folder, objects, cases):
-    (folder / "manifests").mkdir(exist_ok=True)
-    (folder / "manifests/objects.yaml").write_text(yaml.safe_dump_all(objects))
-    (folder / "manifests/cases.toml").write_text(cases)
-    return read_experiment(folder)
 
 
 @pytest.fixture

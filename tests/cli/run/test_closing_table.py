@@ -11,8 +11,8 @@ from lab.cli.main import main
 from lab.core import node_scripts
 from lab.core.model import EXIT_FALSIFIED, EXIT_NODE, EXIT_OK, EXIT_RESULTS, EXIT_USAGE, NodeError
 from tests.cli.conftest import CLAIM, UNFIXED_TEXTS
-from tests.cli.test_current_results import edit
-from tests.cli.test_reference import lab
+from tests.helpers.reference_clone import lab
+from tests.helpers.text_files import edit
 
 RUN = ["run", "--stages", "class", "--versions"]
 BOTH = "v1.37.1,v1.37.2"

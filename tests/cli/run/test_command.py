@@ -22,13 +22,10 @@ from lab.core.model import (
 from lab.runner.plan import Plan
 from lab.stages import by_name
 from lab.stages.common.contract import Options
+from tests.cli.class_runs import DISPROVED, RUN
 from tests.cli.conftest import CLAIM, UNFIXED_TEXTS
+from tests.cli.shared_checks import check_a_kept_node_is_announced_even_if_reading_the_results_is_interrupted
 from tests.conftest import ROOT
-
-RUN = ["run", "--versions", "v1.37.1", "--stages", "class"]
-
-
-DISPROVED = CLAIM.replace("==", "~").replace("!=", "==").replace("~", "!=")
 
 
 @pytest.mark.matrix
@@ -244,15 +241,6 @@ def test_a_remote_worker_gets_the_repetitions_of_a_stage_that_repeats(stage, rep
 def test_a_kept_node_is_announced_even_if_reading_the_results_is_interrupted(
     experiment, node, capfd, monkeypatch, args
 ):
-    def interrupt(*_):
-        raise KeyboardInterrupt
-
-    def fail(*_, **__):
-        raise NodeError("no etcd")
-
-    monkeypatch.setenv("LAB_ACCEL", "user-mode")
-    monkeypatch.setattr("lab.runner.run.read_all", interrupt)
-    node.install = fail
-
-    assert main(args.split()) == 130
-    assert "Delete it:    lab down v1.37.1" in capfd.readouterr().out
+    check_a_kept_node_is_announced_even_if_reading_the_results_is_interrupted(
+        experiment, node, capfd, monkeypatch, args
+    )

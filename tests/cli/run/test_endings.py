@@ -11,7 +11,7 @@ from lab.cli.main import main
 from lab.terminal import console
 from tests.cli.replayed_clone import Clone
 from tests.conftest import ROOT
-from tests.stages.eviction.test_on_a_node import CLAIM
+from tests.helpers.claim_blocks import CLAIM
 
 ENDINGS = Path(__file__).with_name("endings")
 PREDICTIONS = {

@@ -10,8 +10,8 @@ from lab.cli.reader import Reader
 from lab.core.model import EXIT_OK, EXIT_RESULTS, ResultsError
 from lab.experiment.loading import find_experiment
 from lab.results.store import Store
-from tests.cli.test_current_results import edit
-from tests.cli.test_reference import clone, measure  # noqa: F401
+from tests.helpers.reference_clone import clone, measure  # noqa: F401
+from tests.helpers.text_files import edit
 
 LEG = "v1.37.1:MemoryQoS=true"
 
@@ -53,7 +53,7 @@ def test_the_command_measures_only_what_is_outdated(experiment, node, capfd, mon
 
 
 @pytest.mark.exhaustive
-def test_the_command_keeps_the_larger_number_of_repetitions(clone, capfd):  # noqa: F811
+def test_the_command_keeps_the_larger_number_of_repetitions(clone, capfd):
     measure("v1.34.12", "cpu")
     measure("v1.37.1", "cpu", started="2027-02-01T00:00:00.000+00:00", inputs={"param/pairs": 5})
     _, command = refuse(capfd, "summary")
@@ -61,7 +61,7 @@ def test_the_command_keeps_the_larger_number_of_repetitions(clone, capfd):  # no
 
 
 @pytest.mark.exhaustive
-def test_each_environment_gets_its_own_command(clone, capfd):  # noqa: F811
+def test_each_environment_gets_its_own_command(clone, capfd):
     for engine, version in (("kvm", "v1.34.12"), ("user-mode", "v1.36.5")):
         measure(version, "cpu", engine=engine)
         measure("v1.37.1", "cpu", engine=engine, inputs={"param/pairs": 5})
@@ -75,7 +75,7 @@ def test_each_environment_gets_its_own_command(clone, capfd):  # noqa: F811
     ("provider", "ending"),
     [("host", "--provider host --host USER@ADDRESS"), ("qemu", "Move the older attempts to another folder.")],
 )
-def test_the_advice_fits_the_provider_of_the_results(clone, capfd, provider, ending):  # noqa: F811
+def test_the_advice_fits_the_provider_of_the_results(clone, capfd, provider, ending):
     measure("v1.34.12", "cpu", facts={"provider": provider})
     measure("v1.37.1", "cpu", facts={"provider": provider}, inputs={"param/pairs": 5})
     refusal, _ = refuse(capfd, "summary")
@@ -84,7 +84,7 @@ def test_the_advice_fits_the_provider_of_the_results(clone, capfd, provider, end
 
 @pytest.mark.matrix
 @pytest.mark.parametrize("provider", ["local", "digitalocean"])
-def test_a_command_that_rents_droplets_says_so_and_keeps_the_cost_limit(clone, provider):  # noqa: F811
+def test_a_command_that_rents_droplets_says_so_and_keeps_the_cost_limit(clone, provider):
     measure("v1.34.12", "cpu", facts={"provider": provider})
     measure("v1.37.1", "cpu", facts={"provider": provider}, inputs={"param/pairs": 5})
     experiment = find_experiment(None)
@@ -95,7 +95,7 @@ def test_a_command_that_rents_droplets_says_so_and_keeps_the_cost_limit(clone, p
     assert ("rents droplets" in str(refusal.value)) == (provider == "digitalocean")
 
 
-def test_another_kind_of_node_is_shown_beside_the_refusal(clone, capfd):  # noqa: F811
+def test_another_kind_of_node_is_shown_beside_the_refusal(clone, capfd):
     droplet = {"provider": "digitalocean", "vcpus": "4", "memory_class": "8192 MiB"}
     measure("v1.34.12", "class")
     measure("v1.34.12", "cpu", facts=droplet)

@@ -13,21 +13,11 @@ from lab.cli.main import main
 from lab.cli.run.report import FULL_RUN_VERSIONS
 from lab.core.model import EXIT_NODE, EXIT_OK, EXIT_UNKNOWN, NodeError
 from lab.stages import by_name
+from tests.cli.class_runs import fail_to_install
 from tests.cli.conftest import CLAIM
 from tests.conftest import ROOT
 
 RUN = ["run", "--versions", "v1.37.1", "--stages", "class"]
-
-
-def fail_to_install(node, version):
-    install = node.install
-
-    def install_or_fail(machine, cell, *args, **kwargs):
-        if cell.version == version:
-            raise NodeError("kubelet exited: its own error")
-        return install(machine, cell, *args, **kwargs)
-
-    node.install = install_or_fail
 
 
 def test_a_run_that_measured_nothing_does_not_point_to_earlier_results(experiment, node, capfd):

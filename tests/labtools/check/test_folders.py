@@ -1,40 +1,31 @@
 """Small folders and their exit codes, on the real API servers of two versions. All cases share these servers."""
 
-import functools
 import json
-import re
-import shlex
 import shutil
 import subprocess
-from contextlib import ExitStack, nullcontext
 from typing import NamedTuple
 
 import pytest
 from hypothesis import HealthCheck, example, given, settings
 from hypothesis import strategies as st
 
-from lab.cli.main import main
-from lab.kubernetes.binaries.releases import Releases
-from lab.kubernetes.upstream import api_server
 from labtools.check.discovery import Discovery
 from labtools.check.servers import _discover
-from tests.conftest import NEWEST, require_version
+from tests.conftest import NEWEST
 from tests.helpers.captures import ROOT
 from tests.helpers.selection import scale_examples
+from tests.labtools.check.real_servers import OLD, ONE, check, servers  # noqa: F401
 from tests.labtools.check.samples import (
     SETTINGS,
     join,
     write_chart,
     write_definition,
     write_deployment,
-    write_files,
     write_object,
     write_policy,
 )
 
-OLD = "v1.35.12"
 BOTH = f"--versions={OLD},{NEWEST}"
-ONE = f"--versions={NEWEST}"
 POLICY = write_policy()
 VALID = write_policy("192.0.2.0/24")
 NEWLY_REJECTED = "Failed: 1 object newly rejected"
@@ -542,40 +533,6 @@ ADDITIONS = [
 def read_folder(name):
     folder = FOLDERS / name
     return {str(path.relative_to(folder)): path.read_bytes() for path in folder.rglob("*") if path.is_file()}
-
-
-@pytest.fixture(scope="module")
-def servers(cache, artifacts):
-    require_version(OLD)
-    releases = Releases(cache=cache, artifacts=artifacts, progress=print)
-    with ExitStack() as stack, pytest.MonkeyPatch.context() as patch:
-        # A real check also sees what a new server serves.
-        patch.setattr("labtools.check.servers._discover", functools.cache(_discover))
-
-        @functools.cache
-        def get_server(cell, start=api_server.start):
-            return stack.enter_context(start(cache, releases, cell))
-
-        yield get_server
-
-
-@pytest.fixture
-def check(servers, cache, tmp_path, monkeypatch, capfd):
-    """Return a function that writes files and checks them. It returns the exit code, and both streams."""
-    monkeypatch.setenv("LAB_CACHE", str(cache))
-    monkeypatch.setattr(api_server, "start", lambda cache, releases, cell: nullcontext(servers(cell)))
-    monkeypatch.chdir(tmp_path)
-
-    def run(files, arguments):
-        if any(name.endswith("Chart.yaml") for name in files) and not shutil.which("helm"):
-            pytest.skip("helm is not installed")
-        for version in re.findall(r"v1\.[\w.-]+", arguments):
-            require_version(version)
-        write_files(files)
-        code = main(["check", *shlex.split(arguments)])
-        return code, *capfd.readouterr()
-
-    return run
 
 
 @pytest.mark.matrix(

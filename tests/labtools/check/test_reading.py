@@ -1,7 +1,6 @@
 """Every object of the input is submitted or named."""
 
 import pickle
-import shutil
 from dataclasses import replace
 
 import pytest
@@ -17,13 +16,12 @@ from labtools.helm.values_files import ValuesFile
 from labtools.reader.parts import Role
 from labtools.reader.sources import Source
 from labtools.unjudged.gaps import Gap, Unjudged
+from tests.helpers.programs import needs_helm, needs_kubectl
 from tests.labtools.check.fakes import build_exchange
 from tests.labtools.check.samples import DEFINITION, SETTINGS, join, write_chart, write_files, write_object
 from tests.labtools.manifests import keep_input
 
 SERVICE = write_object("Service", "web")
-needs_helm = pytest.mark.skipif(not shutil.which("helm"), reason="helm is not installed")
-needs_kubectl = pytest.mark.skipif(not shutil.which("kubectl"), reason="kubectl is not installed")
 
 
 @pytest.fixture

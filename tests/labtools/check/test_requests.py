@@ -2,12 +2,8 @@
 
 import json
 
-from tests.labtools.check import test_folders
+from tests.labtools.check.real_servers import ONE, check, servers  # noqa: F401
 from tests.labtools.check.samples import write_object
-from tests.labtools.check.test_folders import ONE
-
-check = test_folders.check
-servers = test_folders.servers
 
 
 def test_only_an_export_may_have_label_keys_in_its_selectors(check):

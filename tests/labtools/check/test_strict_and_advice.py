@@ -9,11 +9,10 @@ from labtools.check.closing import name_renderers
 from labtools.check.verdict import CheckVerdict
 from labtools.unjudged.gaps import Gap, Unjudged
 from tests.helpers.captures import ROOT
-from tests.labtools.check import test_verdict
+from tests.helpers.programs import needs_helm
 from tests.labtools.check.samples import write_chart, write_object
-from tests.labtools.check.test_verdict import ACCEPTED, REJECTED, UNDEFINED, gauge, needs_helm
+from tests.labtools.check.written_answers import ACCEPTED, REJECTED, UNDEFINED, check, gauge  # noqa: F401
 
-check = test_verdict.check
 RELEASE = write_object("HelmRelease", "a", "helm.toolkit.fluxcd.io/v2")
 GATE = "--gate PodLevelResources=false"
 

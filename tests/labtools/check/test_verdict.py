@@ -1,29 +1,25 @@
 """The text, the document and the exit code of `lab check`, for written answers."""
 
-import json
-import shlex
-import shutil
-
 import pytest
 
-from lab.cli.main import main
 from lab.kubernetes.client.replies import REQUIRED, UNKNOWN_FIELD, RejectionCause
 from labtools.check.server_answers import RequestOutcome, ServerAnswer, format_answers, parse_answers
-from labtools.check.servers import Servers
 from tests.helpers.platforms import run_lab
-from tests.labtools.check.fakes import build_exchange
-from tests.labtools.check.samples import (
-    SETTINGS,
-    join,
-    write_chart,
-    write_definition,
-    write_deployment,
-    write_files,
-    write_object,
+from tests.helpers.programs import needs_helm
+from tests.labtools.check.samples import SETTINGS, join, write_chart, write_definition, write_deployment, write_files
+from tests.labtools.check.written_answers import (
+    ACCEPTED,
+    NO_MATCH,
+    REASON,
+    REJECTED,
+    TOO_LARGE,
+    UNDEFINED,
+    accept,
+    check,  # noqa: F401
+    gauge,
+    reject,
 )
 
-REASON = 'spec.size: Invalid value: "3": too large'
-TOO_LARGE = RejectionCause(field="spec.size", type="Invalid value", text=REASON)
 REWORDED = RejectionCause(field="spec.size", type="Too long", text="spec.size: Too long")
 PLACEHOLDER = RejectionCause(
     field="metadata.labels", type="Invalid value", text='metadata.labels: Invalid value: "${V}"'
@@ -31,16 +27,6 @@ PLACEHOLDER = RejectionCause(
 UNKNOWN = RejectionCause(field="spec.size", type=UNKNOWN_FIELD, text='unknown field "spec.size"')
 INCOMPLETE = RejectionCause(field="spec.selector", type=REQUIRED, text="spec.selector: Required value")
 FORBIDDEN = RejectionCause(type="Status 403", text="violates PodSecurity")
-NO_MATCH = RejectionCause(field="apiVersion", type="Not served", text="no matches for kind")
-needs_helm = pytest.mark.skipif(not shutil.which("helm"), reason="helm is not installed")
-
-
-def accept(*warnings, **spec):
-    return ServerAnswer(status=201, warnings=warnings, stored={"spec": spec})
-
-
-def reject(*causes, outcome=RequestOutcome.JUDGED, status=422):
-    return ServerAnswer(outcome=outcome, status=status, causes=causes)
 
 
 def about(field):
@@ -51,49 +37,9 @@ def admit(qos, *causes):
     return ServerAnswer(status=201, causes=causes, stored={"kind": "Pod", "status": {"qosClass": qos}})
 
 
-ACCEPTED = accept(size=3)
-REJECTED = reject(TOO_LARGE)
-UNDEFINED = reject(NO_MATCH, outcome=RequestOutcome.UNDEFINED, status=None)
 UNSERVED = reject(NO_MATCH, outcome=RequestOutcome.NOT_VALIDATED, status=None)
 REFUSED = reject(NO_MATCH, outcome=RequestOutcome.DEFINITION_REFUSED, status=None)
 FAILED = reject(RejectionCause(type="Status 504", text="etcd is down"), outcome=RequestOutcome.FAILED, status=504)
-
-
-def gauge(name="a", size=3):
-    return write_object("Gauge", name, "example.com/v1", f"spec:\n  size: {size}")
-
-
-@pytest.fixture
-def check(tmp_path, monkeypatch, capfd):
-    """Return a function that takes each version's answer by the name of an object, or ``pod`` for every pod.
-
-    A version whose first answer is None gives none. The function returns the exit code, the text and the document.
-    """
-    monkeypatch.chdir(tmp_path)
-    monkeypatch.setenv("LAB_CACHE", str(tmp_path / ".cache"))
-    monkeypatch.setattr(Servers, "find_kubectl", lambda self, cells: "kubectl")
-
-    def run(files=None, flags="", command="check", **answers):
-        first = next(iter(answers.values()))
-
-        def ask(servers, cells, source):
-            def build(cell):
-                index = cell.minor - 34
-                return build_exchange(source, cell, lambda entry: answers[name(entry)][index])
-
-            return {cell: build(cell) for cell in cells if first[cell.minor - 34]}
-
-        def name(entry):
-            return "pod" if entry.obj["kind"] == "Pod" else entry.obj.get("metadata", {}).get("name", "a")
-
-        monkeypatch.setattr(Servers, "_ask_together", ask)
-        write_files(files or {f"{name}.yaml": gauge(name) for name in answers})
-        versions = ",".join(f"v1.{34 + index}.0" for index in reversed(range(len(first))))
-        code = main([command, ".", f"--versions={versions}", "--json", *shlex.split(flags)])
-        document, text = capfd.readouterr()
-        return code, " ".join(text.split()), json.loads(document or "null")
-
-    return run
 
 
 def test_a_new_rejection_has_the_line_of_its_field_and_fails(check):

@@ -2,13 +2,13 @@
 
 import pytest
 
-from tests.cli.run import test_command as harness
+from tests.cli.shared_checks import check_a_kept_node_is_announced_even_if_reading_the_results_is_interrupted
 
 
 @pytest.mark.parametrize("args", ["try manifests/pods.yaml --keep"])
 def test_a_kept_node_is_announced_even_if_reading_the_results_is_interrupted(
     experiment, node, capfd, monkeypatch, args
 ):
-    harness.test_a_kept_node_is_announced_even_if_reading_the_results_is_interrupted(
+    check_a_kept_node_is_announced_even_if_reading_the_results_is_interrupted(
         experiment, node, capfd, monkeypatch, args
     )

@@ -6,8 +6,14 @@ import pytest
 
 from lab.cli.main import main
 from lab.core.model import EXIT_USAGE
-from tests.cli import test_main as harness
-from tests.cli.test_main import VERSIONS, repository, results, run_fresh  # noqa: F401
+from tests.cli.shared_checks import (
+    VERSIONS,
+    check_invalid_arguments_are_reported_in_one_line,
+    check_stdout_is_valid_json_with_the_expected_keys,
+    repository,  # noqa: F401
+    results,  # noqa: F401
+    run_fresh,
+)
 from tests.conftest import ROOT
 
 
@@ -22,13 +28,13 @@ from tests.conftest import ROOT
     ],
 )
 def test_invalid_arguments_are_reported_in_one_line(capfd, args, message):
-    harness.test_invalid_arguments_are_reported_in_one_line(capfd, args, message)
+    check_invalid_arguments_are_reported_in_one_line(capfd, args, message)
 
 
 @pytest.mark.matrix
 @pytest.mark.parametrize(("args", "keys"), [(["scan", "manifests"], {"causes"})])
 def test_stdout_is_valid_json_with_the_expected_keys(capfd, monkeypatch, results, args, keys):
-    harness.test_stdout_is_valid_json_with_the_expected_keys(capfd, monkeypatch, results, args, keys)
+    check_stdout_is_valid_json_with_the_expected_keys(capfd, monkeypatch, results, args, keys)
 
 
 def test_why_reports_unreadable_files_and_explains_the_others(tmp_path, capfd):

@@ -2,12 +2,7 @@
 
 from lab.cli.main import main
 from lab.core.model import EXIT_OK, EXIT_USAGE
-from tests.cli.test_invalid_experiments import (  # noqa: F401
-    PIPE,
-    folder,
-    test_randomly_damaged_files_never_keep_the_results_closed,
-    write,
-)
+from tests.cli.damaged_experiments import PIPE, folder, write  # noqa: F401
 
 
 def test_a_named_pipe_is_reported_and_not_read(folder, capfd):

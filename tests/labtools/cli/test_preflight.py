@@ -7,13 +7,7 @@ import pytest
 
 from lab.cli.main import main
 from lab.nodes.digitalocean.provider import TOKENS
-from tests.cli.test_preflight import (
-    ALLOW,
-    RUN,
-    cloud,  # noqa: F401
-    read_output,
-    simulate,
-)
+from tests.cli.new_account import ALLOW, RUN, cloud, read_output, simulate  # noqa: F401
 from tests.conftest import ROOT
 
 

@@ -2,7 +2,7 @@
 
 from lab.cli.main import main
 from lab.core.model import EXIT_NODE
-from tests.cli.run.test_report import fail_to_install
+from tests.cli.class_runs import fail_to_install
 
 
 def test_lab_try_ends_with_the_folder_of_logs_too(experiment, node, capfd):

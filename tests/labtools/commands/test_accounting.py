@@ -1,8 +1,6 @@
 """`lab scan`, `lab why` and `lab try` account for all their input, and objects reach only the pods in their scope."""
 
 import contextlib
-import io
-import json
 import os
 import tempfile
 from pathlib import Path
@@ -11,45 +9,22 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from lab.cli.main import main
 from labtools.check.servers import Servers
 from tests.helpers.selection import scale_examples
 from tests.labtools.check.fakes import accept_objects
+from tests.labtools.commands.input_folder import (
+    APPLICATION,
+    EMPTY_BLOCK,
+    RELEASE,
+    K,
+    folder,  # noqa: F401
+    limits,
+    pod,
+    run,
+    run_json,
+    write,
+)
 from tests.labtools.manifests import load_workloads
-
-
-def pod(name="web", metadata="", spec=""):
-    return (
-        "apiVersion: v1\n"
-        "kind: Pod\n"
-        f"metadata: {{name: {name}, {metadata}}}\n"
-        "spec:\n"
-        f"{spec}  containers:\n"
-        "  - name: a\n"
-        "    image: a\n"
-    )
-
-
-def limits(metadata=""):
-    items = "[{type: Container, default: {cpu: 1, memory: 1Gi}}]"
-    return f"apiVersion: v1\nkind: LimitRange\nmetadata: {{name: small, {metadata}}}\nspec: {{limits: {items}}}\n"
-
-
-def write(files):
-    for name, text in files.items():
-        Path(name).parent.mkdir(parents=True, exist_ok=True)
-        Path(name).write_text(text)
-
-
-def run(line):
-    with contextlib.redirect_stdout(io.StringIO()) as out, contextlib.redirect_stderr(out):
-        return main(line.split()), out.getvalue()
-
-
-def run_json(line):
-    with contextlib.redirect_stdout(io.StringIO()) as out, contextlib.redirect_stderr(io.StringIO()):
-        main([*line.split(), "--json"])
-    return json.loads(out.getvalue())
 
 
 def classes(flags=""):
@@ -61,13 +36,6 @@ def classes(flags=""):
     return sorted(rows)
 
 
-@pytest.fixture(autouse=True)
-def folder(tmp_path, monkeypatch):
-    monkeypatch.chdir(tmp_path)
-
-
-EMPTY_BLOCK = "  resources: {}\n"
-K = "kustomization.yaml"
 BASE = {"base/web.yaml": pod(), f"base/{K}": "resources: [web.yaml]"}
 PATCH = "[{op: add, path: /spec/containers/0/resources, value: {}}]"
 SCOPES = {
@@ -150,8 +118,6 @@ def test_every_answer_names_the_limit_range_that_changed_it():
         assert "LimitRange small (a.yaml:2)" in run(line)[1], line
 
 
-RELEASE = "apiVersion: helm.toolkit.fluxcd.io/v2\nkind: HelmRelease\nmetadata: {name: db, namespace: x}\n"
-APPLICATION = "apiVersion: argoproj.io/v1alpha1\nkind: Application\nspec: {source: {repoURL: a, path: %s}}\n"
 PIPE = "COMMAND | LAB -"
 UNEVALUATED = {
     "c": ({"c/Chart.yaml": "dependencies: [{name: a}]", "c/charts/a/Chart.yaml": ""}, "LAB c --render"),

@@ -12,28 +12,30 @@ from pathlib import Path
 
 import pytest
 
-from tests.labtools.commands.test_accounting import EMPTY_BLOCK, pod, run, run_json, write
-from tests.labtools.commands.test_render import AFFECTED, calls, chart, folder, list_findings, needs_helm  # noqa: F401
-from tests.labtools.commands.test_render_findings import HEALTHY, only_if
+from tests.helpers.programs import needs_helm
+from tests.labtools.commands.charts import (
+    AFFECTED,
+    HEALTHY,
+    LINES,
+    calls,  # noqa: F401
+    chart,
+    define,
+    folder,  # noqa: F401
+    list_disabled,
+    list_findings,
+    only_if,
+)
+from tests.labtools.commands.input_folder import EMPTY_BLOCK, pod, run, run_json, write
 
-LINES = ("scan . --render", "scan --helm app")
 HEAD = "apiVersion: v1\nkind: Pod\nmetadata: {name: worker}\nspec:\n"
 CONTAINERS = "containers:\n- {name: a, image: a, resources: {requests: {cpu: 1}}}\n"
 SERVICE = "apiVersion: v1\nkind: Service\nmetadata:\n  name: {{ .Release.Name }}\n"
-
-
-def define(name, text):
-    return f'{{{{- define "{name}" -}}}}\n{text}{{{{- end }}}}\n'
 
 
 def write_chart(worker, helpers="", **files):
     """The lab does not try another number, so no rendering reaches the worker."""
     write({**chart("app", web=HEALTHY, worker=only_if(".Values.worker", worker)), "app/values.yaml": "worker: 0"})
     write({"app/templates/_helpers.tpl": helpers, **files})
-
-
-def list_disabled(line):
-    return [(entry["file"], entry["title"]) for entry in run_json(line)["not_evaluated"]]
 
 
 def pack(files):

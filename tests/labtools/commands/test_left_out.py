@@ -2,10 +2,9 @@
 
 import pytest
 
-from tests.labtools.commands.test_accounting import APPLICATION, folder, pod, run, run_json, write  # noqa: F401
-from tests.labtools.commands.test_render import AFFECTED
+from tests.labtools.commands.charts import AFFECTED
+from tests.labtools.commands.input_folder import APPLICATION, ORIGIN, folder, pod, run, run_json, write  # noqa: F401
 
-ORIGIN = {".git/config": '[core]\n\tbare = false\n[remote "origin"]\n\tfetch = x\n\turl = git@git.test:Team/shop.git\n'}
 FLUX = """\
 {apiVersion: kustomize.toolkit.fluxcd.io/v1, kind: Kustomization, spec: {sourceRef: {kind: GitRepository, name: a}}}
 ---

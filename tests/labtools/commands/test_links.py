@@ -8,7 +8,7 @@ import pytest
 from lab.cli.main import main
 from lab.core.model import EXIT_FALSIFIED, EXIT_OK, EXIT_UNKNOWN
 from labtools.unjudged.gaps import Gap
-from tests.labtools.commands.test_render import needs_helm
+from tests.helpers.programs import needs_helm
 from tests.labtools.manifests import keep_input
 
 POD = """\

@@ -5,8 +5,9 @@ from pathlib import Path
 import pytest
 
 from labtools.pods.finder import PodFinder
-from tests.labtools.commands.test_accounting import EMPTY_BLOCK, K, limits, pod, run, run_json, write
-from tests.labtools.commands.test_render import AFFECTED, folder, list_classes, needs_kubectl  # noqa: F401
+from tests.helpers.programs import needs_kubectl
+from tests.labtools.commands.charts import AFFECTED, folder, list_classes  # noqa: F401
+from tests.labtools.commands.input_folder import EMPTY_BLOCK, K, limits, pod, run, run_json, write
 from tests.labtools.manifests import open_input
 
 pytestmark = needs_kubectl

@@ -1,58 +1,21 @@
 """`lab check`, `lab try`, `lab why` and `lab scan` give one account of a folder."""
 
 import io
-import json
-import shutil
 import subprocess
 from pathlib import Path
 
 import pytest
 
-from lab.cli.main import main
-from lab.core.model import NodeError
-from labtools.check.server_answers import ServerAnswer
-from labtools.check.servers import Servers
 from labtools.helm.chart import Chart
 from labtools.helm.known_charts import Charts
 from labtools.pods.finder import PodFinder
 from labtools.reader.values import ValuesFinder
-from labtools.tryout import run
-from tests.helpers.captures import ROOT
-from tests.labtools.check.fakes import build_exchange
+from tests.helpers.programs import needs_helm, needs_kubectl
 from tests.labtools.check.samples import write_chart, write_deployment, write_files, write_object
-from tests.labtools.commands.test_render import needs_helm, needs_kubectl
+from tests.labtools.commands.all_tools import ask  # noqa: F401
 from tests.labtools.manifests import open_input
 
 pytestmark = [needs_helm, needs_kubectl]
-
-
-@pytest.fixture
-def ask(node, tmp_path, monkeypatch, capfd):
-    """Return a function that gives a command's document and the pods for its node. A LimitRange decides a class."""
-    pods = []
-
-    def answer(entry):
-        qos = "Guaranteed" if entry.scope.limit_ranges else "Burstable"
-        return ServerAnswer(status=201, stored={"kind": entry.obj["kind"], "status": {"qosClass": qos}})
-
-    def record(plan, lab, on_kept):
-        pods.extend(lab.experiment.pods)
-        raise NodeError("no node")
-
-    def ask_command(line):
-        main([*line.split(), "--json"])
-        return json.loads(capfd.readouterr().out), pods
-
-    monkeypatch.chdir(shutil.copytree(ROOT / "tests/data/check/one-folder", tmp_path / "input"))
-    monkeypatch.setenv("LAB_ACCEL", "user-mode")
-    monkeypatch.setattr(run, "run_plan", record)
-    monkeypatch.setattr(Servers, "find_kubectl", lambda self, cells: "kubectl")
-    monkeypatch.setattr(
-        Servers,
-        "_ask_together",
-        lambda self, cells, source: {cell: build_exchange(source, cell, answer) for cell in cells},
-    )
-    return ask_command
 
 
 @pytest.mark.exhaustive

@@ -6,8 +6,9 @@ import shlex
 
 import pytest
 
-from tests.labtools.commands.test_accounting import EMPTY_BLOCK, K, pod, run, run_json, write
-from tests.labtools.commands.test_render import AFFECTED, chart, folder, list_findings, needs_helm, needs_kubectl  # noqa: F401
+from tests.helpers.programs import needs_helm, needs_kubectl
+from tests.labtools.commands.charts import AFFECTED, chart, folder, list_findings  # noqa: F401
+from tests.labtools.commands.input_folder import EMPTY_BLOCK, K, pod, run, run_json, write
 
 POD_SPEC = {"resources": {}, "containers": [{"name": "a", "image": "a", "resources": {"requests": {"cpu": 1}}}]}
 SCHEMA = {"type": "object", "properties": {"podResource": {}}, "default": {"template": {"spec": POD_SPEC}}}

@@ -6,10 +6,20 @@ from pathlib import Path
 import pytest
 
 from labtools.scan.other_values import MAX_REDUCTIONS, MAX_SEARCHES
-from tests.labtools.commands.test_accounting import run, run_json, write
-from tests.labtools.commands.test_disabled_templates import LINES, define, list_disabled
-from tests.labtools.commands.test_render import AFFECTED, calls, chart, folder, list_findings, needs_helm  # noqa: F401
-from tests.labtools.commands.test_render_findings import HEALTHY, only_if
+from tests.helpers.programs import needs_helm
+from tests.labtools.commands.charts import (
+    AFFECTED,
+    HEALTHY,
+    LINES,
+    calls,  # noqa: F401
+    chart,
+    define,
+    folder,  # noqa: F401
+    list_disabled,
+    list_findings,
+    only_if,
+)
+from tests.labtools.commands.input_folder import run, run_json, write
 
 VALUES = """\
 extra: false

@@ -9,7 +9,7 @@ from rich.console import Console
 
 from lab.cli.main import main
 from lab.terminal import console
-from tests.labtools.commands.test_accounting import RELEASE, folder, limits, pod, run, run_json, write  # noqa: F401
+from tests.labtools.commands.input_folder import RELEASE, folder, limits, pod, run, run_json, write  # noqa: F401
 
 SERVICE = "apiVersion: v1\nkind: Service\nmetadata: {name: dns}\nspec:\n  clusterIP: a: b\n"
 LONG = "clusters/production/europe/applications/payments/gateway"

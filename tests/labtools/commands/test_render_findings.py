@@ -20,16 +20,12 @@ from labtools.tryout.reading import find_pods
 from labtools.why import table
 from labtools.why.inventory import Explainer
 from labtools.why.selection import select_from_files
-from tests.labtools.commands.test_accounting import EMPTY_BLOCK, K, pod, run, run_json, write
-from tests.labtools.commands.test_render import AFFECTED, calls, chart, folder, list_findings, needs_kubectl  # noqa: F401
+from tests.helpers.programs import needs_kubectl
+from tests.labtools.commands.charts import AFFECTED, HEALTHY, calls, chart, folder, list_findings, only_if  # noqa: F401
+from tests.labtools.commands.input_folder import EMPTY_BLOCK, K, pod, run, run_json, write
 from tests.labtools.manifests import open_input
 
-HEALTHY = pod() + "    resources: {requests: {cpu: 1}}\n"
 REPAIR = "patches: [{target: {kind: Pod}, patch: '- {op: add, path: /spec/resources, value: {limits: {cpu: 1}}}'}]"
-
-
-def only_if(condition, text):
-    return f"{{{{- if {condition} }}}}\n{text}{{{{- end }}}}\n"
 
 
 def since(minor, text):

@@ -5,9 +5,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.labtools.commands.test_accounting import EMPTY_BLOCK, K, pod, run, run_json, write
-from tests.labtools.commands.test_render import AFFECTED, calls, chart, folder, list_findings, needs_helm, needs_kubectl  # noqa: F401
-from tests.labtools.commands.test_render_findings import HEALTHY
+from tests.helpers.programs import needs_helm, needs_kubectl
+from tests.labtools.commands.charts import AFFECTED, HEALTHY, calls, chart, folder, list_findings  # noqa: F401
+from tests.labtools.commands.input_folder import EMPTY_BLOCK, K, pod, run, run_json, write
 
 ADD = '[{"op": "add", "path": "/spec/resources", "value": {}}]'
 OPERATIONS = """\

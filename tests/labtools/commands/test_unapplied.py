@@ -2,9 +2,9 @@
 
 import pytest
 
-from tests.labtools.commands.test_accounting import EMPTY_BLOCK, K, pod, run, run_json, write
-from tests.labtools.commands.test_left_out import ORIGIN
-from tests.labtools.commands.test_render import BASE, folder, list_findings, needs_kubectl  # noqa: F401
+from tests.helpers.programs import needs_kubectl
+from tests.labtools.commands.charts import BASE, folder, list_findings  # noqa: F401
+from tests.labtools.commands.input_folder import EMPTY_BLOCK, ORIGIN, K, pod, run, run_json, write
 
 URL = "https://git.test/team/shop"
 ADD = "{op: add, path: /spec/containers/0/resources, value: {requests: {cpu: 1}}}"

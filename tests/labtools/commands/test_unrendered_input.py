@@ -2,8 +2,9 @@
 
 import pytest
 
-from tests.labtools.commands.test_accounting import EMPTY_BLOCK, K, folder, pod, run, run_json, write  # noqa: F401
-from tests.labtools.commands.test_render import AFFECTED, chart, list_findings, needs_helm
+from tests.helpers.programs import needs_helm
+from tests.labtools.commands.charts import AFFECTED, chart, list_findings
+from tests.labtools.commands.input_folder import EMPTY_BLOCK, K, folder, pod, run, run_json, write  # noqa: F401
 
 HELM = "install helm 3.16 or later: https://helm.sh/docs/intro/install/"
 KUBECTL = "install kubectl: https://kubernetes.io/docs/tasks/tools/"

@@ -12,8 +12,9 @@ from pathlib import Path
 import pytest
 
 from lab.cli.main import main
-from tests.labtools.commands.test_accounting import EMPTY_BLOCK, K, folder, pod, run, run_json, write  # noqa: F401
-from tests.labtools.commands.test_render import AFFECTED, chart, list_findings, needs_helm, needs_kubectl
+from tests.helpers.programs import needs_helm, needs_kubectl
+from tests.labtools.commands.charts import AFFECTED, chart, list_findings
+from tests.labtools.commands.input_folder import EMPTY_BLOCK, K, folder, run, run_json, write  # noqa: F401
 
 pytestmark = [needs_helm, needs_kubectl]
 CLEAN = AFFECTED.replace(EMPTY_BLOCK, "")

@@ -6,9 +6,10 @@ from pathlib import Path
 import pytest
 
 from labtools.helm import template
-from tests.labtools.commands.test_accounting import folder, pod, run, run_json, write  # noqa: F401
-from tests.labtools.commands.test_one_reader import ask  # noqa: F401
-from tests.labtools.commands.test_render import chart, needs_helm
+from tests.helpers.programs import needs_helm
+from tests.labtools.commands.all_tools import ask  # noqa: F401
+from tests.labtools.commands.charts import chart
+from tests.labtools.commands.input_folder import folder, pod, run, run_json, write  # noqa: F401
 from tests.labtools.manifests import keep_input
 
 pytestmark = needs_helm

@@ -7,6 +7,7 @@ import pytest
 import yaml
 
 from lab.cli.main import main
+from tests.labtools.commands.why_objects import limit_range, make, pod
 
 MANIFEST = """
 {apiVersion: v1, kind: Pod, metadata: {name: web}, spec: {containers: [{name: app, image: any}]}}
@@ -24,19 +25,6 @@ def test_limit_range_and_node_memory_decide_the_settings(tmp_path, capsys, node_
     assert main(["why", str(tmp_path), "--json", "--node-memory", node_memory]) == 0
     [container] = json.loads(capsys.readouterr().out)["pods"][0]["answers"][0]["containers"]
     assert (container["memory.max"], container["oom_score_adj"]) == (str(2 << 30), oom_score_adj)
-
-
-def make(kind, name="web", **fields):
-    return {"apiVersion": "v1", "kind": kind, "metadata": {"name": name}, **fields}
-
-
-def pod(*resources, **fields):
-    containers = [{"name": f"c{index}", "resources": entry} for index, entry in enumerate(resources)]
-    return make("Pod", spec={"containers": containers, **fields})
-
-
-def limit_range(scope, **fields):
-    return make("LimitRange", "bounds", spec={"limits": [{"type": scope, **fields}]})
 
 
 @pytest.fixture

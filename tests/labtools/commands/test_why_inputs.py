@@ -16,7 +16,7 @@ from labtools.why.computing import explain_workload
 from labtools.why.selection import select_from_files
 from labtools.why.terminal import show_caveats
 from tests.conftest import ROOT
-from tests.labtools.commands.test_why import limit_range, make, pod
+from tests.labtools.commands.why_objects import limit_range, make, pod
 from tests.labtools.manifests import load_workloads, open_input
 
 CHARTS = str(ROOT / "tests" / "data" / "charts.yaml")

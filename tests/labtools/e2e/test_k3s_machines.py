@@ -9,14 +9,7 @@ from lab.nodes.local import provider as local
 from tests.cli.conftest import POD
 from tests.conftest import ROOT
 from tests.e2e.fake_control_plane import ControlPlane
-from tests.e2e.test_k3s_machines import (
-    FIXED,
-    collect_verdicts,
-    k3s_artifacts,  # noqa: F401
-    pytestmark,  # noqa: F401
-    releases,  # noqa: F401
-    run,  # noqa: F401
-)
+from tests.e2e.k3s_runs import FIXED, collect_verdicts, k3s_artifacts, pytestmark, releases, run  # noqa: F401
 from tests.helpers.platforms import run_lab
 from tests.labtools.check.samples import GAUGES
 

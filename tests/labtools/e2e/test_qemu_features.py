@@ -5,7 +5,7 @@ import re
 
 import pytest
 
-from tests.e2e.test_qemu_features import PROGRAMS, STAGES, attempts, run_lab  # noqa: F401
+from tests.e2e.qemu_runs import PROGRAMS, attempts, run_lab  # noqa: F401
 from tests.kubernetes.kept import build_pod
 
 pytestmark = pytest.mark.e2e

@@ -15,6 +15,7 @@ from labtools.admission.resource_errors import find_resource_errors
 from labtools.admission.versions import CHECKED_MINORS
 from labtools.why.advice import apply_changes
 from labtools.why.computing import DEFAULT_NODE_MEMORY, assume_node, explain
+from tests.helpers.api_servers import ALL_SEEDS, CELLS, LEAST_ADMITTED, SHARE, Server, manifest, server  # noqa: F401
 from tests.helpers.pod_samples import (
     CONSTRAINTS,
     POD_LEVEL_CONSTRAINTS,
@@ -24,15 +25,6 @@ from tests.helpers.pod_samples import (
 )
 from tests.helpers.pod_strategies import LIMIT_RANGES, SHAPES, DrawnPod, limit_range, pods
 from tests.labtools.manifests import parse_workloads
-from tests.rules.test_api_servers import (
-    ALL_SEEDS,
-    CELLS,
-    LEAST_ADMITTED,
-    SHARE,
-    Server,
-    manifest,
-    server,  # noqa: F401
-)
 
 
 def compare(server: Server, drawn: DrawnPod, counted: Counter[tuple[str, str]]) -> None:

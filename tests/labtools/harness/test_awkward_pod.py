@@ -4,7 +4,7 @@ import pytest
 
 from lab.cli.main import main
 from tests.conftest import NEWEST
-from tests.experiment.test_substitution import AWKWARD
+from tests.experiment.awkward_pod import AWKWARD
 
 
 @pytest.mark.e2e

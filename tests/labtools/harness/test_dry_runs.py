@@ -19,8 +19,8 @@ from labtools.check.planning import plan_questions
 from labtools.check.submitting import submit
 from labtools.tryout import adhoc
 from labtools.tryout.judged import VersionAnswers
+from tests.helpers.api_servers import CELLS, select_servers, server  # noqa: F401
 from tests.labtools.manifests import keep_input, load_workloads, parse_workloads
-from tests.rules.test_api_servers import CELLS, select_servers, server  # noqa: F401
 
 UNGATED = [cell for cell in CELLS if len(cell) == 1]
 SERVERS = select_servers([UNGATED[0], UNGATED[-1]])

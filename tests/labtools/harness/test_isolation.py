@@ -7,7 +7,7 @@ import pytest
 from lab.cli.main import main
 from labtools.check.servers import Servers
 from tests.conftest import ROOT
-from tests.experiment.test_isolation import WARNING, write_experiment
+from tests.experiment.isolated_pods import WARNING, write_experiment
 from tests.labtools.check.fakes import accept_objects
 
 

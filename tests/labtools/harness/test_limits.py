@@ -3,7 +3,7 @@
 import pytest
 
 from labtools.scan.runner_version import read_chart_versions
-from tests.manifest.test_limits import CIRCULAR, DEEP
+from tests.manifest.excessive_yaml import CIRCULAR, DEEP
 
 
 @pytest.mark.parametrize("text", [DEEP, CIRCULAR, "created: 2026-13-45"], ids=["deep", "circular", "date"])

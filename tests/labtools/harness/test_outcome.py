@@ -6,7 +6,7 @@ from unittest.mock import Mock
 from lab.workload_stages.watch.expectations import Expectations, read_expectations
 from labtools.tryout.output import advice
 from tests.labtools.manifests import load_workloads
-from tests.workload_stages.watch.test_outcome import JOB, WATCH, read_pod
+from tests.workload_stages.watch.captured_pods import JOB, WATCH, read_pod
 
 
 def test_a_deadline_in_exponent_form_is_applied(tmp_path):

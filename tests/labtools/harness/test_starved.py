@@ -12,7 +12,7 @@ from lab.workload_stages.watch.expectations import Expectations
 from labtools.tryout.memory import Thrashing
 from labtools.tryout.output import advice, shutdown
 from tests.helpers.load import format_load
-from tests.workload_stages.watch.test_starved import LIFE, WATCH, read_life, starve_watch
+from tests.workload_stages.watch.captured_pods import LIFE, WATCH, read_life, starve_watch
 
 
 @pytest.mark.parametrize(

@@ -5,7 +5,7 @@ from unittest.mock import Mock
 from lab.stages.cpu import stage as cpu
 from labtools.tryout.output import cgroups
 from tests.helpers.captures import cell_of
-from tests.stages.cpu.test_steal import VERSION, Node, in_turn
+from tests.stages.cpu.stolen_time import VERSION, Node, in_turn
 
 
 def test_lab_try_shows_the_steal_time_next_to_the_cores(capsys):

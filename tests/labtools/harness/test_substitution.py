@@ -2,7 +2,7 @@
 
 from lab.experiment.substitution.table import HANDLER, TABLE
 from labtools.tryout.adhoc import build_experiment
-from tests.experiment.test_substitution import AWKWARD
+from tests.experiment.awkward_pod import AWKWARD
 from tests.labtools.manifests import load_workloads
 
 

@@ -4,7 +4,7 @@ import json
 
 from lab.experiment.substitution.records import format_record, read_effects
 from labtools.tryout.adhoc import build_experiment
-from tests.experiment.test_substitution import AWKWARD
+from tests.experiment.awkward_pod import AWKWARD
 from tests.labtools.manifests import load_workloads
 
 

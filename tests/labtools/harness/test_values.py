@@ -2,7 +2,7 @@
 
 from lab.manifest.workloads import CONFIG_KINDS
 from labtools.tryout.adhoc import build_experiment
-from tests.experiment.test_values import (
+from tests.experiment.generated_values import (
     ask_kubectl,
     build_cluster,
     kubectl,  # noqa: F401

@@ -6,7 +6,7 @@ import pytest
 
 from labtools.helm import copies
 from labtools.helm.chart import Chart
-from tests.labtools.commands.test_render import needs_helm
+from tests.helpers.programs import needs_helm
 
 FILES = ("a.txt", "b.txt", "ci/a.txt", "ci/deep/b.txt", "docs/ci", "docs/a.txt", "docs/.hidden", "templates/x/_a.tpl")
 TEMPLATE = """\

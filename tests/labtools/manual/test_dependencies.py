@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from tests.conftest import NEWEST
-from tests.project.test_dependencies import CHECK_IMPORTS, READER_IMPORTS, list_third_party_imports
+from tests.project.imported_packages import CHECK_IMPORTS, READER_IMPORTS, list_third_party_imports
 
 
 @pytest.mark.parametrize("line", ["why examples/web.yaml", "scan examples"])

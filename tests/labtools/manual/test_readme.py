@@ -4,7 +4,7 @@ import pytest
 
 from lab.cli.main import main
 from tests.helpers.captures import ROOT
-from tests.project.test_docs import list_readme_commands
+from tests.project.readme import list_readme_commands
 
 
 @pytest.mark.parametrize(("subcommand", "code"), [("scan", 1), ("why", 0)])

@@ -2,7 +2,6 @@
 
 import contextlib
 import json
-import shutil
 import tempfile
 from dataclasses import replace
 from pathlib import Path
@@ -19,12 +18,11 @@ from labtools.reader.chart_parts import add_parts
 from labtools.reader.listing import Listing
 from labtools.reader.rendering import RenderingJob, render_all
 from labtools.unjudged.gaps import Gap, Unjudged
+from tests.helpers.programs import needs_helm, needs_kubectl
 from tests.helpers.selection import scale_examples
 from tests.labtools.check.samples import DEFINITION, SETTINGS, write_chart, write_deployment, write_files
 from tests.labtools.manifests import keep_input, open_input
 
-needs_helm = pytest.mark.skipif(not shutil.which("helm"), reason="helm is not installed")
-needs_kubectl = pytest.mark.skipif(not shutil.which("kubectl"), reason="kubectl is not installed")
 SHOP = write_chart("shop", a=SETTINGS) | {"shop/values.yaml": "size: 1"}
 BLOG = write_chart("blog", a=SETTINGS) | {"blog/values.yaml": "theme: dark"}
 UMBRELLA = SHOP | write_chart("shop/charts/api", a=write_deployment()) | {"shop/charts/api/values.yaml": "port: 1"}

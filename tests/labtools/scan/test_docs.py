@@ -15,7 +15,7 @@ import pytest
 import yaml
 
 from labtools.cluster import client as live
-from tests.labtools.commands.test_accounting import EMPTY_BLOCK, pod, run, write
+from tests.labtools.commands.input_folder import EMPTY_BLOCK, pod, run, write
 
 ROOT = Path(__file__).resolve().parents[3]
 TEXT = "".join((ROOT / "docs" / page).read_text() for page in ("reference/scan-and-why.md", "how-to/ci.md"))

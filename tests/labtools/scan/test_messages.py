@@ -6,9 +6,8 @@ import pytest
 
 from labtools.scan.cure import render_runner_patch
 from labtools.scan.formats import render_codequality, render_sarif
-from tests.labtools.scan.gitlab.test_diagnosis import GUARANTEED
-from tests.labtools.scan.gitlab.test_patches import OVERRIDE, RUNNER, patch
-from tests.labtools.scan.test_terminal import POD, TEMPLATE, scan, values
+from tests.labtools.scan.gitlab.runners import GUARANTEED, OVERRIDE, RUNNER, patch
+from tests.labtools.scan.scanned_texts import POD, TEMPLATE, scan, values
 
 LIMITS = {"cpu": "1", "memory": "1Gi"}
 EMPTY = "an empty pod-level `resources`"

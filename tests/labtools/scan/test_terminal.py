@@ -5,29 +5,12 @@ from dataclasses import replace
 
 import pytest
 
-from labtools.reader.sources import Source
-from labtools.scan.inputs import Scan
 from labtools.scan.terminal import MAX_ROWS, render_lines
-from tests.labtools.manifests import open_input
-from tests.labtools.scan.gitlab.test_diagnosis import GUARANTEED
-from tests.labtools.scan.gitlab.test_patches import ENABLED, OVERRIDE, RECOMMENDATION, RUNNER, job_pod, patch
+from tests.labtools.scan.gitlab.runners import ENABLED, GUARANTEED, OVERRIDE, RECOMMENDATION, RUNNER, job_pod, patch
+from tests.labtools.scan.scanned_texts import POD, TEMPLATE, scan, values
 
 UPGRADE = "upgrade GitLab Runner to 19.5.0"
 INACTIVE = RUNNER + patch("hostname: a")
-POD = "{apiVersion: v1, kind: Pod, spec: {resources: {}, containers: [{name: a, resources: {requests: {cpu: 1}}}]}}"
-TEMPLATE = "spec:\n  containers: []\n  resources: {{ toYaml .Values.x }}\n"
-
-
-def values(config, version="19.1.0"):
-    return json.dumps({"image": {"tag": f"v{version}"}, "runners": {"config": config}})
-
-
-def scan(*texts, version=None):
-    """Scan each text as a file: 0.yaml, 1.yaml and so on."""
-    scanner = Scan(open_input(), templates=True, version=version)
-    for number, text in enumerate(texts):
-        scanner.add_source(Source.from_file(text, f"{number}.yaml"))
-    return scanner.finish()
 
 
 def render(report, *, details=False):

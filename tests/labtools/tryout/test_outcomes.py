@@ -19,21 +19,9 @@ from labtools.tryout.limits.trials import Target, read_trial
 from labtools.tryout.output import all_pods, images
 from labtools.tryout.report import choose_titles
 from labtools.tryout.rounds import parse_round
-from tests.helpers.captures import ROOT
 from tests.helpers.load import starve
-from tests.helpers.raw import edit_pod, read_raw
-from tests.labtools.manifests import load_workloads
-
-RAW = read_raw("tests/data/captures/outcomes/raw")
-WORKLOADS = {
-    workload.name: workload for workload in load_workloads(str(ROOT / "tests/data/captures/outcomes/pods.yaml"))
-}
-WATCH = parse_round(RAW)
-
-
-def read_pod(name, raw=None):
-    watch = parse_round(raw) if raw else WATCH
-    return watch.pods[make_pod_name(WORKLOADS[name])]
+from tests.helpers.raw import edit_pod
+from tests.labtools.tryout.captured_outcomes import RAW, WATCH, WORKLOADS, read_pod
 
 
 def judge(name, raw=None, **expected):

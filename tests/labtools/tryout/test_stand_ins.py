@@ -18,7 +18,7 @@ from labtools.tryout.network_policies import list_blocking
 from labtools.tryout.output import images
 from labtools.tryout.stand_ins import list_deciding
 from tests.labtools.manifests import load_workloads
-from tests.labtools.tryout.test_outcomes import RAW, WORKLOADS, read_pod
+from tests.labtools.tryout.captured_outcomes import RAW, WORKLOADS, read_pod
 
 READY = "used"
 FAILING_PROBE = "wrong-port"

@@ -8,7 +8,7 @@ from lab.cli.main import main
 from lab.core.model import NodeError
 from lab.nodes import folders
 from tests.conftest import ROOT
-from tests.nodes.digitalocean.test_provider import cloud, make, open_node  # noqa: F401
+from tests.nodes.digitalocean.mock_provider import cloud, make, open_node  # noqa: F401
 
 pytestmark = pytest.mark.usefixtures("cloud")
 
@@ -33,7 +33,7 @@ def test_a_droplet_that_is_in_use_or_kept_is_no_leftover(tmp_path, capfd):
     assert "expire" not in record.state + capfd.readouterr().out
 
 
-def test_a_plan_warns_about_an_overdue_droplet_of_another_machine(tmp_path, cloud, capfd):  # noqa: F811
+def test_a_plan_warns_about_an_overdue_droplet_of_another_machine(tmp_path, cloud, capfd):
     with open_node(make(tmp_path / "other-machine"), expires_s=time.time() - 1, keep=True) as node:
         pass
     earlier_calls = len(cloud.calls)

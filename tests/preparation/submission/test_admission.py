@@ -6,7 +6,6 @@ from dataclasses import asdict, astuple, replace
 from types import SimpleNamespace
 
 import pytest
-import yaml
 
 from lab.core.model import CommandError, ParseError, WaitTimeout
 from lab.experiment.cases import Case, OwnerRejection
@@ -17,17 +16,11 @@ from lab.preparation.submission import admission
 from lab.stages.common.admissions.records import format_substitutions, group_substitutions, read_admissions
 from lab.stages.common.admissions.requests import format_rejection
 from lab.stages.common.collecting.context import SubstitutionError
-from tests.helpers.captures import ROOT, cut, edit_json
+from tests.helpers.captures import cut, edit_json
 from tests.helpers.raw import ABSENT, read_raw, set_fields
 from tests.helpers.responses import add_status
+from tests.preparation.submission.captured_admissions import FOLDER, RAW, RECORDS, SPECS
 
-FOLDER = ROOT / "tests/data/captures/admission"
-RAW = read_raw(FOLDER / "raw")
-RECORDS = {record["pod"]: record for record in map(json.loads, RAW.values())}
-SPECS = {
-    obj["metadata"]["name"]: obj["spec"].get("template", obj)["spec"]
-    for obj in yaml.safe_load_all((FOLDER / "pods.yaml").read_text())
-}
 CREATED = Completed(**json.loads((FOLDER / "create-replicas.json").read_text()))
 UNREACHABLE = Completed(exit_status=1, stdout="", stderr="error: unexpected EOF\n", seconds=0)
 DUPLICATE = 'spec.containers[0].env[1]: hides previous definition of "MODE", which may be dropped when using apply'

@@ -8,7 +8,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from lab.preparation.submission.dropped_fields import list_dropped
-from tests.preparation.submission.test_admission import RECORDS, SPECS
+from tests.preparation.submission.captured_admissions import RECORDS, SPECS
 
 MOUNT = {"name": "tools", "mountPath": "/tools"}
 SENT = {

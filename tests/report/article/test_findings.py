@@ -22,6 +22,7 @@ from lab.results.reading import read_all
 from lab.stages import by_name
 from tests.conftest import ROOT
 from tests.helpers import bundled_results
+from tests.helpers.text_files import edit
 
 EXPERIMENT = read_experiment(ROOT)
 CLAIMS = history.read(ROOT / "CLAIM.md")
@@ -59,11 +60,6 @@ def compare(readings, experiment=EXPERIMENT):
 
 def pick(readings, stage, version="v1.36.5"):
     return next(reading for reading in readings if (reading.stage, reading.cell.label) == (stage, version))
-
-
-def edit(path, old, new):
-    assert old in path.read_text()
-    path.write_text(path.read_text().replace(old, new))
 
 
 def test_the_recorded_digests_are_those_of_the_bundled_pods(readings):

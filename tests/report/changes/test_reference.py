@@ -9,7 +9,6 @@ from itertools import pairwise
 
 import pytest
 
-from lab.cli.main import main
 from lab.cli.reader import open_results
 from lab.core.version import Version
 from lab.report.diff import compare as diff
@@ -19,6 +18,7 @@ from lab.results.store import Store
 from lab.terminal import console
 from tests.conftest import ROOT
 from tests.report.changes.accounting import check_brief_list, check_full_list
+from tests.report.changes.diff_command import read_diff, run_diff
 
 SURVEY = ROOT / "experiments/survey"
 FOLDERS = [SURVEY, ROOT, *(path for path in sorted(ROOT.glob("experiments/*/")) if path != SURVEY)]
@@ -42,15 +42,6 @@ def test_every_change_between_adjacent_versions_is_listed_or_counted(folder):
         check_brief_list(result.list_changes())
         closing = " ".join(line.text for line in lines if line.text.startswith("Only "))
         assert all(row["quantity"] in closing for row in document["values"] if row["change"] == "missing")
-
-
-def run_diff(capfd, *arguments):
-    assert main(["diff", *map(str, arguments)]) == 0
-    return capfd.readouterr().out
-
-
-def read_diff(capfd, *arguments):
-    return " ".join(run_diff(capfd, *arguments).split())
 
 
 @pytest.mark.exhaustive

@@ -17,7 +17,7 @@ from lab.report.diff.side_names import load_sides
 from lab.results.reading import Reading
 from tests.conftest import ROOT
 from tests.helpers.load import format_load, sample_confined, sample_machine
-from tests.report.changes.test_reference import read_diff, run_diff
+from tests.report.changes.diff_command import read_diff, run_diff
 
 SHARED = "v1.37.1"
 ALONE = "v1.38.0-rc.0"

@@ -7,24 +7,18 @@ from dataclasses import replace
 import pytest
 from markdown_it import MarkdownIt
 
-from lab.claims import history
 from lab.core.model import Environment, Verdict
-from lab.experiment.loading import read_experiment
-from lab.report.analysis import build_analyses
 from lab.report.ending.effects import build_effects_tables
 from lab.report.ending.news import News
 from lab.report.explanations import explain_stage
 from lab.report.page import html as page
 from lab.report.summary import markdown, pictures
 from lab.report.tables.pivot import build_grids
-from lab.results.grid import build_grid
 from lab.results.reading import read_all
 from lab.stages import by_name
-from tests.conftest import ROOT
 from tests.helpers import bundled_results
+from tests.report.bundled_analysis import CLAIMS, analyse
 
-EXPERIMENT = read_experiment(ROOT)
-CLAIMS = history.read(ROOT / "CLAIM.md")
 VERSIONS = ("v1.34.12", "v1.37.1")
 ELEMENT = re.compile(r"<(h\d|p|li|summary|pre|table)\b[^>]*>(.*?)</\1>", re.DOTALL)
 
@@ -47,11 +41,6 @@ def move_to_droplet(reading, verdict=None):
     facts = {**reading.environment.must_agree, "provider": "digitalocean"}
     judgements = tuple(replace(entry, verdict=verdict or entry.verdict) for entry in reading.judgements)
     return replace(reading, environment=Environment(must_agree=facts), judgements=judgements)
-
-
-def analyse(readings):
-    grid = build_grid(readings, EXPERIMENT)
-    return build_analyses(grid.groups, CLAIMS.claims, EXPERIMENT), grid
 
 
 def list_elements(document):

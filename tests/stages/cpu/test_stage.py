@@ -10,7 +10,6 @@ from lab.stages.common.other_work.contention import order_pods
 from lab.stages.cpu import stage as cpu
 from tests.helpers import captures
 from tests.helpers.captures import (
-    ROOT,
     Mutant,
     Raw,
     Record,
@@ -23,12 +22,9 @@ from tests.helpers.captures import (
     observation_of,
     verdicts,
 )
-from tests.helpers.stored_files import read_stored_raw
+from tests.stages.cpu.captured_attempts import CTL, EMP, STAGE, load
 
-STAGE = "cpu"
 CLAIMS = ("cpu-starved", "cpu-equal")
-CTL = "cpu-ctl"
-EMP = "cpu-emp"
 VERSIONS = ("v1.36.5", "v1.37.1")
 
 
@@ -36,11 +32,6 @@ def labels(raw: Raw, pod: str) -> list[str]:
     """Labels of all windows of a pod (``1-cpu-emp-3``)."""
     names = [name for name in raw if name.startswith("window-") and pod in name]
     return sorted(name.removeprefix("window-").removesuffix(".jsonl") for name in names)
-
-
-def load(version: str) -> Raw:
-    """Return an attempt with valid windows. Those in tests/data/captures were measured on a busy machine."""
-    return read_stored_raw(ROOT / "tests/released/0.1.0-b", version, STAGE)
 
 
 @pytest.mark.parametrize("version", captures.versions(STAGE))

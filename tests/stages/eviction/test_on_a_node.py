@@ -6,6 +6,7 @@ import subprocess
 import pytest
 
 from tests.conftest import NEWEST
+from tests.helpers.claim_blocks import CLAIM
 
 CASES = """
 cases.control = { priority_class = "system-node-critical", requests = { cpu = "250m" }, memory_mib = 200 }
@@ -14,16 +15,6 @@ steps = [
   { name = "start", apply = ["control", "toy"], deadline_s = 400 },
   { name = "press", press = { available = "1000Mi" }, until = "evicted 1", deadline_s = 400 },
 ]
-"""
-CLAIM = """
-```yaml
-id: {name}
-stage: {stage}
-title: {name}
-when: "True"
-predict: "{prediction}"
-falsify: "not ({prediction})"
-```
 """
 PREDICTIONS = [
     ("spared", "eviction", "orders == [['toy']] and spared == [['control']] and rankings == [['control', 'toy']]"),

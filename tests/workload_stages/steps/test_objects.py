@@ -13,13 +13,7 @@ from lab.stages.common.admissions import placement
 from lab.stages.common.contract import Setup
 from lab.workload_stages.steps.actions import execute
 from lab.workload_stages.steps.answers import combine_responses
-from tests.stages.common.admissions.test_placement import (
-    build,
-    build_namespace,
-    build_reader,
-    build_settings,
-    load,
-)
+from tests.helpers.namespaced_objects import build, build_namespace, build_reader, build_settings, load
 from tests.stages.requests.scenarios import POLICY, UPSTREAM
 
 STEPS = by_name["steps"]

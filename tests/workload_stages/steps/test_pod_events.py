@@ -17,7 +17,7 @@ from tests.conftest import ROOT
 from tests.helpers.captures import edit_json
 from tests.helpers.load import starve
 from tests.helpers.raw import decide, read_raw
-from tests.workload_stages.steps.test_changes import FLICKER, FOLDER, build_raw, judge
+from tests.workload_stages.steps.pod_changes import FLICKER, FOLDER, build_raw, judge
 
 EVENTS = "steps.restart.pods.unready.events"
 UNWATCHED = read_raw("tests/data/captures/timeline") | {OldRule.ONLY_SNAPSHOTS: ""}

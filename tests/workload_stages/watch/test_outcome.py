@@ -9,26 +9,16 @@ import pytest
 from lab.rules.expected import INIT, SIDECAR
 from lab.stages.common.admissions.records import Admission
 from lab.workload_stages.pod_history.timeline import Event, Kind
-from lab.workload_stages.watch import stage
 from lab.workload_stages.watch.expectations import Expectations, Peers
 from lab.workload_stages.watch.outcome import Cause, Outcome, decide
 from lab.workload_stages.watch.wording import describe_outcome
 from tests.helpers.load import starve
-from tests.helpers.raw import edit_pod, read_raw
+from tests.helpers.raw import read_raw
+from tests.workload_stages.watch.captured_pods import JOB, WATCH, read_pod
 
-WATCH = read_raw("tests/data/captures/watch/raw")
 OUTCOMES = read_raw("tests/data/captures/outcomes/raw")
-JOB = Expectations(is_job=True, backoff_limit=6)
 ACCEPTED = Admission(qos="Burstable", warnings=[], substitutions=[])
 OVER_QUOTA = replace(ACCEPTED, replicas={"wanted": 3, "admitted": 1, "rejection": "exceeded quota"})
-
-
-def read_pod(raw, prefix, fields=None):
-    raw = dict(raw)
-    (name,) = [name for name in stage.parse(raw).runs[0] if name.rpartition("-")[0] == prefix]
-    if fields:
-        edit_pod(raw, "pods-1.json", name, fields)
-    return stage.parse(raw).runs[0][name]
 
 
 def list_causes(pod, expected):

@@ -8,15 +8,8 @@ from lab.core.model import Verdict
 from lab.workload_stages.pod_history.timeline import Kind
 from lab.workload_stages.watch import stage
 from lab.workload_stages.watch.outcome import decide as decide_outcome
-from tests.helpers.load import starve
-from tests.helpers.raw import decide, edit_pod, read_raw
-
-WATCH = read_raw("tests/data/captures/watch/raw")
-LIFE = read_raw("tests/data/captures/life/raw")
-
-
-def starve_watch(raw, is_busy=lambda time_s: True):
-    return starve(raw, json.loads(raw["controller-1.json"])["snapshots"][0]["wall"], is_busy)
+from tests.helpers.raw import decide, edit_pod
+from tests.workload_stages.watch.captured_pods import LIFE, WATCH, starve_watch
 
 
 def read_pod(raw, name):
@@ -89,11 +82,6 @@ def test_claims_about_classes_memory_and_oom_kills_stand():
 def test_an_unknown_value_is_not_exported():
     values = stage.STAGE.values(stage.parse(starve_watch(WATCH)))
     assert {value.value for value in values if value.pod == "probe-5" and value.name == "restarts"} == {None}
-
-
-def read_life(raw, name):
-    (pod,) = [pod for key, pod in stage.parse(raw).runs[0].items() if key.startswith(name)]
-    return pod
 
 
 def test_the_watch_has_its_real_duration():

@@ -5,12 +5,10 @@ import json
 import pytest
 
 from labtools.scan.cure import PATCH_FLAG, render_runner_patch
-from tests.labtools.scan.gitlab.test_patches import ENABLED, OVERRIDE, RUNNER, patch, scan
+from tests.labtools.scan.gitlab.runners import BARE, ENABLED, GUARANTEED, OVERRIDE, RUNNER, patch, scan
 
-BARE = "[[runners]]\n[runners.kubernetes]\n"
 FLAG = f"[runners.feature_flags]\n{PATCH_FLAG} = true\n"
 FULL = RUNNER + 'pod_cpu_request = "1"\n'
-GUARANTEED = BARE + "".join(f'{part}cpu_limit = "1"\n{part}memory_limit = "1Gi"\n' for part in ("", "helper_"))
 SIDECAR = patch("containers: [{name: cache, resources: {requests: {cpu: 10m}}}]")
 RANGE = "apiVersion: v1\nkind: LimitRange\nspec: {limits: [{type: Container, defaultRequest: {cpu: 10m}}]}"
 

@@ -5,39 +5,13 @@ import json
 import pytest
 
 from lab.cli.main import main
-from labtools.reader.sources import Source
 from labtools.scan.cure import PATCH_FLAG, render_runner_patch
-from labtools.scan.inputs import Scan
-from tests.labtools.manifests import open_input
-
-RUNNER = '[[runners]]\nexecutor = "kubernetes"\n[runners.kubernetes]\ncpu_request = "1"\n'
-ENABLED = RUNNER.replace("executor", f'environment = ["{PATCH_FLAG}=true"]\nexecutor')
-OVERRIDE = 'pod_cpu_request_overwrite_max_allowed = "4"\n'
-RECOMMENDATION = "add what `lab cure --for runner` prints"
-
-
-def patch(content, key="patch"):
-    return f"[[runners.kubernetes.pod_spec]]\nname = 'own'\n{key} = '{content}'\n"
-
-
-def scan(*texts, file="input"):
-    scanner = Scan(open_input())
-    for text in texts:
-        scanner.add_source(Source.from_file(text, file))
-    return scanner.finish()
+from tests.labtools.scan.gitlab.runners import ENABLED, OVERRIDE, RECOMMENDATION, RUNNER, job_pod, patch, scan
 
 
 def advice(report):
     assert report.hits
     return " ".join(fix for cause in report.group_by_cause(report.hits) for fix in cause.fixes)
-
-
-def job_pod(resources):
-    values = {"cpu": "1", "memory": "1Gi"}
-    containers = [{"name": "build", "resources": {"requests": values, "limits": values}}]
-    metadata = {"name": "job", "labels": {"job.runner.gitlab.com/pod": "job"}}
-    spec = {"resources": resources, "containers": containers}
-    return json.dumps({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec})
 
 
 @pytest.mark.parametrize("config", [RUNNER, ENABLED + patch("hostname: a"), ENABLED + patch("resources: {limits: {}}")])

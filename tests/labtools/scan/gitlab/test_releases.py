@@ -8,7 +8,7 @@ from lab.manifest.read import SourceText
 from labtools.scan.gitlab.config import read_runners
 from labtools.scan.gitlab.context import RunnerContext
 from labtools.unjudged.gaps import Gap, Unjudged
-from tests.labtools.scan.gitlab.test_patches import RUNNER, scan
+from tests.labtools.scan.gitlab.runners import RUNNER, scan
 
 VALUES_FROM = [{"kind": "ConfigMap", "name": "more"}]
 

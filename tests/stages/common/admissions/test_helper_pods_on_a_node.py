@@ -5,7 +5,7 @@ import subprocess
 import pytest
 
 from tests.conftest import NEWEST
-from tests.stages.eviction.test_on_a_node import CLAIM
+from tests.helpers.claim_blocks import CLAIM
 
 CASES = """
 stages = { quota.default_quota = false, eviction = {} }

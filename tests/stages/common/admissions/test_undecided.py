@@ -7,11 +7,12 @@ import pytest
 from lab.core.model import UsageError
 from lab.experiment.schema import ENFORCE
 from lab.stages import by_name
-from lab.stages.common.admissions import exemptions, undecided
-from tests.stages.common.admissions.test_placement import (
+from lab.stages.common.admissions import undecided
+from tests.helpers.namespaced_objects import (
     build,
     build_namespace,
     build_pod,
+    build_policy,
     build_quota,
     build_range,
     build_reader,
@@ -29,22 +30,6 @@ NOT_SYSTEM = {
 
 def build_labelled(name, **labels):
     return {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name, "labels": labels}}
-
-
-def build_policy(selector=None, expression="true", resource="pods", parameter=None):
-    spec = {
-        "matchConstraints": {"resourceRules": [{"resources": [resource]}]},
-        "validations": [{"expression": expression}],
-    }
-    binding = {"policyName": "rule", "matchResources": {"namespaceSelector": selector}}
-    if parameter is not None:
-        spec["paramKind"] = {"apiVersion": "v1", "kind": "ConfigMap"}
-        binding["paramRef"] = {"name": "limits", **parameter}
-    objects = (
-        build("ValidatingAdmissionPolicy", "rule", "", spec),
-        build("ValidatingAdmissionPolicyBinding", "bound", "", binding),
-    )
-    return [obj | {"apiVersion": f"{exemptions.POLICY_GROUP}/v1"} for obj in objects]
 
 
 def find(folder, objects, stage="class", cases=""):
