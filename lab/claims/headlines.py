@@ -7,7 +7,8 @@ from lab.claims.language import EFFECT, NOT_MEASURED, STAND_IN, Claim
 from lab.core.model import Verdict
 
 VERSIONS = "{versions}"
-_NUMBER = re.compile(r"-?\d+(\.\d+)?%?")
+_NUMBER = re.compile(r"(?P<figure>-?(\d+|\d{1,3}(,\d{3})+)(\.\d+)?)(?P<unit>%| MiB|)")
+_UNIT_AFTER_EFFECT = re.compile(rf"({re.escape(EFFECT)}[*_`]*)\s?(MiB|Mi|bytes)\b")
 
 
 def is_supported(claim: Claim, verdict: Verdict, effect: str) -> bool:
@@ -27,12 +28,17 @@ def fill_headline(headline: str, versions: str, effects: Iterable[str]) -> str:
     'On 1.34 to 1.36 it gets 9.5% to 13%'
     >>> fill_headline("It is {effect}", "1.34 to 1.36", ["Burstable", "BestEffort", "Burstable"])
     'It is Burstable or BestEffort'
+    >>> fill_headline("It uses {effect} MiB", "1.34 to 1.36", ["206 MiB", "6.13 MiB"])
+    'It uses 6.13 to 206 MiB'
     """
-    return headline.replace(VERSIONS, versions).replace(EFFECT, join_values(effects))
+    values = join_values(effects)
+    if " MiB" in values:
+        headline = _UNIT_AFTER_EFFECT.sub(r"\1", headline)
+    return headline.replace(VERSIONS, versions).replace(EFFECT, values)
 
 
 def is_number(effect: str) -> bool:
-    """Return whether the text of an effect is a number or a percentage."""
+    """Return whether the text of an effect is a number, a percentage or a size."""
     return _NUMBER.fullmatch(effect) is not None
 
 
@@ -44,7 +50,9 @@ def is_percentage(effect: str) -> bool:
 def join_values(effects: Iterable[str]) -> str:
     """Return the range of numbers, or else all distinct values."""
     values = list(dict.fromkeys(effects))
-    if len(values) == 1 or not all(map(is_number, values)):
+    numbers = [match for value in values if (match := _NUMBER.fullmatch(value))]
+    units = {number["unit"] for number in numbers}
+    if len(values) == 1 or len(numbers) < len(values) or len(units) != 1:
         return " or ".join(values)
-    values.sort(key=lambda value: float(value.removesuffix("%")))
-    return f"{values[0]} to {values[-1]}"
+    numbers.sort(key=lambda number: float(number["figure"].replace(",", "")))
+    return f"{numbers[0].string.removesuffix(' MiB')} to {numbers[-1].string}"

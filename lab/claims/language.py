@@ -9,11 +9,10 @@ from typing import Any
 
 import yaml
 
-from lab.claims import rounding
 from lab.claims.code_blocks import CodeBlock, find_code_blocks
 from lab.claims.expressions import ExpressionError, Result, compile_expression, evaluate_condition, evaluate_expression
-from lab.core.formatting import format_mib
-from lab.core.model import Cell, Judgement, UsageError, Verdict, sha256_json
+from lab.claims.figures import format_shown
+from lab.core.model import Cell, Judgement, Missing, UsageError, Verdict, sha256_json
 from lab.core.reads import Read
 from lab.manifest.yaml_values import read_values
 
@@ -32,7 +31,6 @@ _HINTS = {
 EFFECT = "{effect}"
 """In a headline, the measured value of the claim's effect."""
 NOT_MEASURED = "not measured"
-_FILE_OF_BYTES = re.compile(r"\b(memory|hugetlb)_\w*(max|min|low|high|current|peak)('\])?$")
 STAND_IN = " (stand-in)"
 """It follows a measured value that a stand-in of the lab decides."""
 NO_VALUE = "the raw output has no valid value for it"
@@ -176,24 +174,14 @@ def evaluate_effect(claim: Claim, cell: Cell, view: Mapping[str, Any] | None) ->
     effect = claim.effect
     if effect is None or view is None:
         return NOT_MEASURED, None
-    shown = evaluate_expression(effect.show, cell, view)
-    if shown.reason:
+    conditions = filter(None, (claim.predict, claim.falsify, effect.good))
+    try:
+        text = format_shown(effect.show, list(conditions), cell, view)
+    except Missing:
         return NOT_MEASURED, None
-    is_number = isinstance(shown.value, (int, float)) and not isinstance(shown.value, bool)
-    text = f"{shown.value:g}" if is_number else str(shown.value)
-    thresholds = rounding.list_thresholds(filter(None, (claim.predict, claim.falsify, effect.good)))
-    text = rounding.format_precisely(effect.show, thresholds, cell, view) or text
-    text = _format_bytes(shown) or text
     if effect.good is None:
         return text, None
     return text, evaluate_condition(effect.good, cell, view).value
-
-
-def _format_bytes(shown: Result) -> str:
-    """Return the content of a cgroup file that counts bytes, such as ``memory_max``, in MiB; otherwise nothing."""
-    sizes = [value for path, value in shown.trace.shown.items() if _FILE_OF_BYTES.search(path)]
-    is_size = shown.value in sizes and str(shown.value).isdecimal()
-    return format_mib(int(shown.value)) if is_size else ""
 
 
 def _decide_verdict(claim: Claim, predicted: Result, falsified: Result, problem: str) -> tuple[Verdict, str]:

@@ -35,7 +35,7 @@ def format_number(
         places += 1
     rounded = Decimal(str(round(number, places)))
     grouping = "," if abs(rounded) >= _GROUPED_FROM else ""
-    text = f"{rounded:z{grouping}.{places}f}"
+    text = f"{rounded:z{grouping}.{max(places, 0)}f}"
     return text.rstrip("0").removesuffix(".") if decimals is None and places else text
 
 
@@ -43,11 +43,22 @@ def _compare(number: float, limit: float) -> int:
     return (number > limit) - (number < limit)
 
 
+def format_percent(fraction: float, decimals: int = 1, thresholds: Collection[float] = ()) -> str:
+    """Format a fraction, such as 0.126, as ``12.6%``. The thresholds are fractions too."""
+    # In binary arithmetic, 0.07 * 100 is not 7.
+    percentage, *limits = (round(number * 100, 9) for number in (fraction, *thresholds))
+    return f"{format_number(percentage, decimals=decimals, thresholds=limits)}%"
+
+
+def format_setting(number: float, unit: str) -> str:
+    """Format a request or a limit. It looks like a whole number only if it is one, and keeps every millicore."""
+    digits = 6 if unit.startswith("CPU") else 3
+    return f"{format_number(number, digits=digits, thresholds=[round(number)])} {unit}".rstrip()
+
+
 def count(number: float, noun: str) -> str:
     """Format a count, as in ``1 pod`` or ``0.5 CPUs``."""
-    spec = "g" if isinstance(number, float) else ""
-    ending = "" if number == 1 else "s"
-    return f"{number:{spec}} {noun}{ending}"
+    return format_setting(number, noun if number == 1 else f"{noun}s")
 
 
 def format_mib(size_bytes: float) -> str:

@@ -7,7 +7,7 @@ containers, runc uses the linear one before 1.3.2 and the log-quadratic one sinc
 import enum
 import math
 import re
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 
 from lab.core.model import ParseError
@@ -41,6 +41,14 @@ UNITS = {
     "memory.swap.max": Unit.BYTES,
 }
 """The files that the lab reads from every cgroup. ``node-scripts/pod_cgroups.py`` repeats their names."""
+_FILE_OF_BYTES = re.compile(r"(memory|hugetlb)_\w*(max|min|low|high|current|peak)|working_set")
+_MEMORY_STAT_BYTES = frozenset({
+    "anon", "file", "kernel", "kernel_stack", "pagetables", "sec_pagetables", "percpu", "sock", "vmalloc", "shmem",
+    "zswap", "zswapped", "file_mapped", "file_dirty", "file_writeback", "swapcached", "anon_thp", "file_thp",
+    "shmem_thp", "inactive_anon", "active_anon", "inactive_file", "active_file", "unevictable", "slab_reclaimable",
+    "slab_unreclaimable", "slab", "hugetlb",
+})  # fmt: skip
+"""The other keys of ``memory.stat`` count pages or events. See the kernel's ``admin-guide/cgroup-v2.rst``."""
 
 MIN_SHARES = 2
 MAX_SHARES = 262144
@@ -168,3 +176,19 @@ def parse_qos_from_path(path: str) -> str | None:
         return None
     innermost = max(matches, key=lambda match: match.start())
     return _CLASSES[innermost["tier"] or ""]
+
+
+def counts_bytes(names: Sequence[str]) -> bool:
+    """Return whether a cgroup file, or a key in it, is a number of bytes. The names are those of claims.
+
+    >>> [counts_bytes(names.split()) for names in ("memory_peak", "memory_stat file", "memory_events max")]
+    [True, True, False]
+    """
+    match names:
+        case [file]:
+            return _FILE_OF_BYTES.fullmatch(file) is not None
+        case ["memory_stat" | "memory_numa_stat", key, *_]:
+            return key in _MEMORY_STAT_BYTES
+        case ["io_stat", *_, key]:
+            return key.endswith("bytes")
+    return False
