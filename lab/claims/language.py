@@ -17,7 +17,7 @@ from lab.core.reads import Read
 from lab.manifest.yaml_values import read_values
 
 _REQUIRED = ("id", "stage", "title", "when", "predict", "falsify")
-_KEYS = (*_REQUIRED, "source", "headline", "effect")
+_KEYS = (*_REQUIRED, "source", "headline", "cause", "effect")
 _EFFECT_REQUIRED = ("label", "show")
 _EFFECT_KEYS = (*_EFFECT_REQUIRED, "good")
 _EXPRESSIONS = ("when", "predict", "falsify")
@@ -49,8 +49,8 @@ class EffectRow:
 class Claim:
     """A claim that starts at ``line`` of CLAIM.md, and has its ``predict`` key on ``predict_line``.
 
-    ``headline`` is shown for the versions that support it, as :mod:`lab.claims.headlines` decides.
-    ``effect`` is shown for every version, regardless of ``when``.
+    ``headline`` is shown for the versions that support it, as :mod:`lab.claims.headlines` decides, and ``cause``
+    follows it. ``effect`` is shown for every version, regardless of ``when``.
     """
 
     id: str
@@ -61,6 +61,7 @@ class Claim:
     falsify: str
     source: str | None = None
     headline: str | None = None
+    cause: str | None = None
     effect: EffectRow | None = None
     line: int
     predict_line: int = field(default=0, compare=False)
@@ -92,6 +93,8 @@ def parse_claims(
                 claims[claim.id] = claim
                 if EFFECT in (claim.headline or "") and claim.effect is None:
                     warn(_locate(claim.line, f"the headline is not shown: it has {EFFECT}, so add an `effect`"))
+                if claim.cause and claim.headline is None:
+                    warn(_locate(claim.line, "the cause is not shown: it follows a `headline`, so add one"))
         except UsageError as error:
             if code_block.kind == "standard":
                 errors.append(str(error))

@@ -5,6 +5,7 @@ from collections.abc import Sequence
 from lab.core.markdown import strip_markup
 from lab.report.analysis import Analysis
 from lab.report.article import reproduction
+from lab.report.article_claims import describe_other_pods
 from lab.report.ending.effects import build_effects_tables
 from lab.report.ending.news import News
 from lab.report.ending.tables import build_verdicts_table
@@ -18,8 +19,8 @@ def show_answer(analysis: Analysis, news: News, *, with_held: bool, with_values:
     """Print the answer, its table and what did not hold. For the article they fit on one screen."""
     opening = format_opening(analysis)
     console.show(f"\n{opening}\n" if opening else "", "bold")
-    for text in analysis.describe_absent_blocks():
-        console.show(f"{strip_markup(text)}.\n")
+    if text := describe_other_pods(analysis.stages_with_other_pods):
+        console.show(f"{strip_markup(text)}\n")
     footnotes = news.list_footnotes(analysis)
     for header, rows in build_effects_tables(analysis, news):
         if rows:

@@ -6,28 +6,33 @@ from dataclasses import dataclass
 from functools import cache
 from pathlib import Path
 
+from lab.claims.history import list_released
 from lab.claims.language import Claim, applies
 from lab.core.bundled import BUNDLED
-from lab.core.model import Cell
+from lab.core.formatting import join_with_and
+from lab.core.model import Cell, sha256_json
 from lab.core.texts import read_text
-from lab.rules.qos import FIX_GATE
+from lab.experiment.cases import HELPERS
+from lab.results.earlier.revisions import find_unstamped_settings
+from lab.results.store import Attempt
 
 TITLE = "An Empty resources: {} Makes Kubernetes 1.34 to 1.36 Pods BestEffort"
+HEADING = "Does an empty `resources: {}` make a pod BestEffort?"
+"""The heading of the bundled CLAIM.md, which a user who asks another question in a clone may leave as it is."""
 SUBJECT_YAML = "spec:\n  resources: {}"
-CAUSE = (
-    "The cause: `ComputePodQOS` takes the class from `spec.resources` whenever that field is not nil. An empty `{}` is "
-    "not nil, so the containers' requests and limits are never read."
-)
-FIX_CONDITION = (
-    "The fix adds the condition `IsPodLevelResourcesSet`: `spec.resources` decides the class only if it has a request "
-    f"or a limit. It needs the feature gate `{FIX_GATE}`, which is on by default from 1.37."
-)
 EMPTY_BLOCK_CLAIM = "class-empty-block"
 FIXED_CLAIM = "class-fixed"
 CPU_CLAIM = "cpu-starved"
-CPU_FIXED_CLAIM = "cpu-equal"
-FIX_CLAIMS = (FIXED_CLAIM, "kernel-fixed", "quota-fixed", CPU_FIXED_CLAIM)
-"""The claims whose headlines are about the versions with the fix."""
+POD_DIGESTS = {
+    "class": "9fcbbf82fa3b2c90",
+    "kernel": "9fcbbf82fa3b2c90",
+    "quota": "4cba4f07b27f4f96",
+    "cpu": "3f571d3948f896c7",
+    "eviction": "ad6a4e49f24317df",
+    "eviction-priority": "c619139c9fd30832",
+}
+"""What :func:`hash_pods` returns for the bundled pods as released, because the manifests of a clone can be edited."""
+DIGEST_CHARS = 16
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,10 +47,41 @@ class Finding:
 FINDINGS = (
     Finding("the QoS class", "class", (EMPTY_BLOCK_CLAIM, FIXED_CLAIM, "class-controls")),
     Finding("the kernel's settings", "kernel", ("kernel-empty-block", "kernel-fixed", "kernel-container-limits-stay")),
-    Finding("the share of CPU", "cpu", (CPU_CLAIM, CPU_FIXED_CLAIM)),
+    Finding("the share of CPU", "cpu", (CPU_CLAIM, "cpu-equal")),
     Finding("the quota's answer", "quota", ("quota-empty-block", "quota-fixed", "quota-controls")),
     Finding("the eviction order", "eviction", ("eviction-order", "eviction-not-by-class", "eviction-no-kernel-kill")),
 )
+
+
+def hash_pods(attempt: Attempt) -> str:
+    """Hash the pods and the quota of an attempt, and which of them is the control of the CPU stage."""
+    stamped = {**attempt.stamp.inputs, **find_unstamped_settings(attempt)}
+    inputs = {"control": stamped.get("stages/cpu.compare")}
+    for name, digest in stamped.items():
+        kind, _, case = name.partition("/")
+        if kind == "manifest" and (case == "quota" or case not in HELPERS):
+            inputs[name] = digest
+    return sha256_json(inputs)[:DIGEST_CHARS]
+
+
+def ran_article_pods(attempt: Attempt) -> bool:
+    """Return whether an attempt ran exactly the article's pods, whatever the manifests say today."""
+    return hash_pods(attempt) == POD_DIGESTS.get(attempt.stage)
+
+
+def lacks_pods_for(claims: Sequence[Claim], attempt: Attempt) -> bool:
+    """Return whether an attempt ran other pods than the bundled ones among these claims describe."""
+    has_bundled_claim = any(claim.stage == attempt.stage and claim.digest in list_released() for claim in claims)
+    return has_bundled_claim and not ran_article_pods(attempt)
+
+
+def describe_other_pods(stages: Sequence[str]) -> str:
+    """Return the sentence that replaces the bundled headlines of these stages, or an empty string for no stage."""
+    if not stages:
+        return ""
+    names = join_with_and([f"`{stage}`" for stage in stages])
+    subject = "it is" if len(stages) == 1 else "they are"
+    return f"{names} ran other pods, so {subject} not compared with the article."
 
 
 def list_claims(finding: Finding) -> list[Claim]:
@@ -72,17 +108,16 @@ def is_bundled_text(claims_text: str) -> bool:
     return claims_text == read_text(BUNDLED / "CLAIM.md")
 
 
-def get_subject(claims: Sequence[Claim]) -> str:
-    """Return the YAML that the claims are about, or an empty string if they are not those of the article."""
-    is_article = any(_is_bundled(claim, EMPTY_BLOCK_CLAIM) for claim in claims)
-    return SUBJECT_YAML if is_article else ""
+def has_main_claim(claims: Sequence[Claim]) -> bool:
+    """Return whether the claims include the article's first one, that the empty block makes a pod BestEffort."""
+    return any(_is_bundled(claim, EMPTY_BLOCK_CLAIM) for claim in claims)
 
 
 def title_effects(claims: Sequence[Claim], *, has_block: bool) -> str:
-    """Return the header above the labels of the effects. ``has_block`` says that each stage had the empty block."""
+    """Return the header above the labels of the effects. ``has_block`` says that no stage ran other pods."""
     topics = [finding.claims[0] for finding in FINDINGS]
     has_other_effects = any(claim.effect and claim.id not in topics for claim in claims)
-    is_about_block = has_block and get_subject(claims) and not has_other_effects
+    is_about_block = has_block and has_main_claim(claims) and not has_other_effects
     return "A pod with `resources: {}`" if is_about_block else "What happens"
 
 
@@ -94,11 +129,6 @@ def is_article(claims: Sequence[Claim]) -> bool:
 def is_released(claim: Claim) -> bool:
     """Return whether this is one of the article's claims, with the expressions that the lab has released."""
     return _is_bundled(claim, claim.id)
-
-
-def is_cpu_claim(claim: Claim) -> bool:
-    """Return whether this is one of the two claims that state the article's finding on CPU."""
-    return _is_bundled(claim, CPU_CLAIM) or _is_bundled(claim, CPU_FIXED_CLAIM)
 
 
 def has_effect_if_missed(claim: Claim) -> bool:

@@ -5,10 +5,9 @@ from functools import cache
 from typing import Any
 
 from lab.core.bundled import BUNDLED
-from lab.core.model import Cell, UsageError, sha256_json
-from lab.experiment.cases import HELPERS
+from lab.core.model import Cell, UsageError
+from lab.report.article_claims import ran_article_pods
 from lab.report.published import Point, Points, Published, read_published
-from lab.results.identity.compare import Identity
 from lab.results.tables import StageTable
 
 PATH = BUNDLED / "results" / "published.toml"
@@ -20,7 +19,6 @@ CLAIM_NAMES = {
 }
 """What claims call a pod's quantity of a stage."""
 POD_INPUTS = ("manifest/", "stages/")
-DIGEST_CHARS = 16
 
 
 @cache
@@ -32,34 +30,9 @@ def load() -> tuple[Published, str]:
         return NOTHING, str(error)
 
 
-def hash_pods(identity: Identity) -> str:
-    """Hash the pods and the quota of an attempt, and which of them is the control of the CPU stage."""
-    inputs = {"control": identity.settings.get("stages/cpu.compare")}
-    for name, digest in identity.inputs.inputs.items():
-        kind, _, case = name.partition("/")
-        if kind == "manifest" and (case == "quota" or case not in HELPERS):
-            inputs[name] = digest
-    return sha256_json(inputs)[:DIGEST_CHARS]
-
-
 def has_same_pods(table: StageTable) -> bool:
-    """Return whether a stage measured the article's pods, and the experiment still has them."""
-    return has_measured_same_pods(table) and not has_edited_pods(table)
-
-
-def has_edited_pods(table: StageTable) -> bool:
-    """Return whether a manifest of a stage, or its choice of pods, has changed since it was measured."""
-    return any(name.startswith(POD_INPUTS) for name in table.changes)
-
-
-def has_measured_same_pods(table: StageTable) -> bool:
-    """Return whether a stage measured the article's pods.
-
-    In a clone, the user edits the bundled files themselves, so only a recorded digest can tell.
-    """
-    published, _ = load()
-    expected = published.pod_digests.get(table.stage)
-    return all(hash_pods(identity) == expected for identity in table.identities.values())
+    """Return whether a stage ran the article's pods, and the experiment still has them."""
+    return ran_article_pods(table.attempts[0]) and not any(name.startswith(POD_INPUTS) for name in table.changes)
 
 
 def find_cell(cell: Cell) -> Cell | None:

@@ -13,7 +13,6 @@ from lab.core.formatting import MIB, count, format_mib, join_with_and
 from lab.kubernetes.node_facts import parse_node_facts
 from lab.parsers.node import NodeSnapshot
 from lab.report import article_claims as article
-from lab.report.article_cpu import has_block_in_last_pod, has_equal_demands
 from lab.report.versions import name_in_sentence
 from lab.results.reading import Reading
 from lab.results.tables import StageTable
@@ -130,11 +129,6 @@ def _explain_cpu(shares: Shares, attempt: Reading, labels: Labels) -> Iterator[s
         received = statistics.median(group_cores(shares)[name])
         sentence = f"{_name_pods([name], labels)} {qos}, so {own_weight} competed with {rival_weight}: {result}"
         yield f"{sentence[0].upper()}{sentence[1:]}, and it received {received:.3f}."
-    if has_block_in_last_pod(shares) and not has_equal_demands(shares):
-        yield (
-            "These two pods also differ in their CPU requests, limits or busy processes, "
-            "so their ratio does not show the effect of the empty block alone."
-        )
 
 
 def _name_weight(cgroup: str, weight: str | None) -> str:

@@ -9,7 +9,7 @@ from lab.core.model import Cell
 from lab.report import article_claims as article
 from lab.report import article_values
 from lab.report.analysis import PLACEHOLDER, Analysis
-from lab.report.article.findings import SHARE_NOISE, TOLERANCE, TOPICS, FindingRow, list_findings
+from lab.report.article.findings import SHARE_NOISE, TOLERANCE, FindingRow, list_findings
 from lab.report.versions import name_cells
 from lab.results.contrast import get_parameters
 from lab.results.reading import Reading
@@ -27,14 +27,6 @@ INPUT_NAMES = {
 INPUT_VALUES = {("control_plane", "controller"): "outside the node"}
 NODE_INPUTS = ("kubelet/", "hugepages/", "program/", "kernel_parameters", "contention")
 """Prefixes of the inputs that only an edited experiment has."""
-
-
-def describe_cause(analysis: Analysis) -> str:
-    """Return the cause of the article's bug, if these results show it."""
-    rows = analysis.effects([cell for cell in analysis.group.cells if article.has_bug(cell)])
-    current = [row for row in rows if not row.is_outdated and row.stage not in analysis.stages_without_block]
-    is_seen = any(row.has_bad_value and row.claim.id in TOPICS for row in current)
-    return article.CAUSE if article.get_subject(analysis.claims) and is_seen else ""
 
 
 def describe_agreement(analysis: Analysis) -> str:
@@ -72,7 +64,7 @@ def describe_method(analysis: Analysis, cells: Sequence[Cell]) -> str:
     findings = [finding for finding in list_findings(analysis, cells) if finding.topic]
     if not findings:
         _, error = article_values.load()
-        if error and article.get_subject(analysis.claims):
+        if error and article.has_main_claim(analysis.claims):
             return "The article's values are left out, because `results/published.toml` is missing or invalid."
         return ""
     sentences = [_describe_setup(analysis, findings), _describe_versions(cells), RULE]

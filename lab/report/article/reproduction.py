@@ -105,7 +105,8 @@ def _select(results: Sequence[Result], *verdicts: Verdict | None) -> CellsByStag
 
 def _explain_not_judged(analysis: Analysis, results: Sequence[Result]) -> list[str]:
     """Return a sentence for each reason why a finding was measured, but neither reproduced nor falsified."""
-    changed = _select(results, None)
+    # Another sentence of the report names the stages that ran other pods.
+    changed = _select([result for result in results if result.stage not in analysis.stages_with_other_pods], None)
     same_pods = {stage for stage in changed if article_values.has_same_pods(analysis.group.tables[stage])}
     unknown = _select(results, Verdict.UNKNOWN)
     outdated = {stage for stage in unknown if analysis.group.tables[stage].is_outdated}

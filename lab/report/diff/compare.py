@@ -12,7 +12,7 @@ from lab.core.formatting import count, group_pairs
 from lab.core.model import JSON, UsageError
 from lab.experiment.model import Experiment
 from lab.experiment.schema import NODE
-from lab.report.article_values import hash_pods
+from lab.report.article_claims import hash_pods
 from lab.report.changes import shared_cores
 from lab.report.changes.quantities import SHARED_CORES, Quantity, classify_change, get_numbers
 from lab.report.changes.sides import CellResults, Description, EffectValue, Side
@@ -30,7 +30,6 @@ from lab.report.published import Key, Point
 from lab.responses.differences import Difference, Direction, Impact, compare_answers, pair_answers
 from lab.responses.documents import Answers, Source, read_answers
 from lab.results.contrast import Contrast, combine, contrast, format_changes, list_doubts
-from lab.results.identity.stored import identify
 from lab.results.reading import Reading
 from lab.stages.common.values.declarations import EXACT, SAMPLED, Rule
 from lab.stages.common.values.pod_values import CLASS_FIELDS
@@ -460,7 +459,7 @@ def _pair_values(key: Key, left: CellResults, right: CellResults) -> Quantity:
 
 def _contrast_sides(a: Side, b: Side, pairs: Sequence[Pair], experiment: Experiment) -> Contrast:
     if a.is_published or b.is_published:
-        return _contrast_with_published(a, b, pairs, experiment)
+        return _contrast_with_published(a, b, pairs)
     contrasts = []
     for left, right in pairs:
         for stage, attempt in left.attempts.items():
@@ -469,7 +468,7 @@ def _contrast_sides(a: Side, b: Side, pairs: Sequence[Pair], experiment: Experim
     return combine(contrasts)
 
 
-def _contrast_with_published(a: Side, b: Side, pairs: Sequence[Pair], experiment: Experiment) -> Contrast:
+def _contrast_with_published(a: Side, b: Side, pairs: Sequence[Pair]) -> Contrast:
     """A published file has no attempts, and names only some of its inputs."""
     known = [name for name in a.inputs if name in b.inputs]
     contrasts = [Contrast(inputs=tuple(format_changes(a.inputs, b.inputs, known)))]
@@ -477,7 +476,7 @@ def _contrast_with_published(a: Side, b: Side, pairs: Sequence[Pair], experiment
     for left, right in pairs:
         for attempt in (*left.attempts.values(), *right.attempts.values()):
             contrasts.append(list_doubts(attempt))
-            if attempt.stage in digests and hash_pods(identify(attempt, experiment)) != digests[attempt.stage]:
+            if attempt.stage in digests and hash_pods(attempt) != digests[attempt.stage]:
                 contrasts.append(Contrast(inputs=(f"the pods of {attempt.stage}",)))
     return combine(contrasts)
 

@@ -9,11 +9,8 @@ from lab.core.formatting import count, group_pairs
 from lab.core.markdown import strip_markup
 from lab.core.model import Judgement, Verdict
 from lab.experiment.model import Experiment
-from lab.report import article_block
 from lab.report import article_claims as article
 from lab.report.analysis import MAX_REASON_CHARS, WORST_FIRST, format_first_sentence
-from lab.report.article_cpu import lacks_control
-from lab.report.article_order import explain_falsified
 from lab.report.effect_values import read_effect
 from lab.report.versions import describe_gates_in_sentence, format_versions
 from lab.results.reading import Reading
@@ -40,9 +37,8 @@ def describe_result(reading: Reading, claims: Sequence[Claim], experiment: Exper
         counts = f"{count(len(reading.judgements), 'claim')} held" if reading.judgements else "no claims"
     if warnings := sum(bool(judgement.warning) for judgement in reading.judgements):
         counts += f", {warnings} with a warning"
-    is_article = article.is_article([claim for claim in claims if claim.stage == reading.stage])
-    if is_article and (absence := article_block.explain_absence(reading, experiment)):
-        finding = f"{strip_markup(article_block.describe(absence, [reading.stage]))}."
+    if article.lacks_pods_for(claims, reading):
+        finding = strip_markup(article.describe_other_pods([reading.stage]))
     elif reading.judgements:
         finding = _state_finding(reading, claims, exceptions)
     else:
@@ -67,8 +63,7 @@ def _state_finding(reading: Reading, claims: Sequence[Claim], exceptions: Sequen
         worst = exceptions[0]
         reason = textwrap.shorten(worst.reason, MAX_REASON_CHARS)
         claim = by_id[worst.claim]
-        explanation = strip_markup(explain_falsified(claim, [reading]))
-        return _write_headline(claim, worst.verdict, reading) or f"Claim {claim.id}: {reason}. {explanation}"
+        return _write_headline(claim, worst.verdict, reading) or f"Claim {claim.id}: {reason}."
     held = [by_id[judgement.claim] for judgement in reading.judgements]
     bad = [claim for claim in held if read_effect(claim, reading)[1] is False]
     candidates = bad or held
@@ -80,7 +75,7 @@ def _write_headline(claim: Claim, verdict: Verdict, reading: Reading) -> str:
     """Return the first sentence of a claim's headline, if it has one that this attempt supports."""
     cell = reading.cell
     effect, _ = read_effect(claim, reading)
-    if not claim.headline or not is_supported(claim, verdict, effect) or lacks_control(claim, reading):
+    if not claim.headline or not is_supported(claim, verdict, effect):
         return ""
     versions = format_versions([cell])
     if cell.gates:

@@ -77,8 +77,6 @@ def build_verdicts_table(analysis: Analysis, *, with_held: bool, with_values: bo
                     shown.add((cell, claim.stage))
                 versions_by_reason.setdefault(reason, []).append(labels[cell])
         lines = [join_names(versions) + reason for reason, versions in versions_by_reason.items()]
-        if verdict is Verdict.FALSIFIED and (explanation := analysis.explain_falsified(claim)):
-            lines.append(strip_markup(explanation))
         if lines:
             text = "\n  ".join([claim.title, *lines])
             rows.append([verdict.value, text])

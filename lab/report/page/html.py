@@ -81,7 +81,7 @@ def render(analyses: Sequence[Analysis], result_grid: ResultGrid[Reading], notes
         placeholder=PLACEHOLDER,
         raw=RawLines(),
     )
-    return _render_document((analyses[0].heading or format_title(analyses[0])) if analyses else "No results yet", body)
+    return _render_document(format_title(analyses[0]) if analyses else "No results yet", body)
 
 
 def _render_picture(chart: Chart, width: int) -> Markup:

@@ -15,7 +15,7 @@ from lab.report.explanations import explain_stage
 from lab.report.kinds import describe_further_kinds
 from lab.report.method import describe_stage_method
 from lab.report.omissions import describe_omissions, describe_set_aside, suggest_missing
-from lab.report.opening import format_title
+from lab.report.opening import Answer, find_answer, find_first_headline, format_title
 from lab.report.summary import remarks
 from lab.report.summary.blocks import (
     Block,
@@ -69,26 +69,29 @@ def lay_out(analyses: Sequence[Analysis], grid: ResultGrid[Reading], notes: str)
     elsewhere = others[len(superseded) :]
 
     title = format_title(first)
-    yield Heading(1, first.heading or title)
-    subject = article.get_subject(first.claims)
-    if subject and not first.stages_without_block:
-        yield Code("yaml", subject)
-    yield from _lay_out_opening(first, title)
+    answer = find_answer(first)
+    yield Heading(1, title)
+    lead = _emphasize(answer, first, title)
+    if answer.is_of_article:
+        yield from (*_tell([lead], "lead"), Code("yaml", article.SUBJECT_YAML))
+        yield from _tell(_list_opening_headlines(first, answer), "lead")
+    else:
+        yield from _tell([lead, *_list_opening_headlines(first, answer)], "lead")
     yield from _say([first.describe_run()], "soft")
-    yield from _lay_out_overview(first, describe_further_kinds([first], analyses), is_first=True)
+    yield from _lay_out_overview(first, answer, describe_further_kinds([first], analyses), is_first=True)
     runs = [*describe_newest_run(first, grid), *describe_omissions(grid), *describe_set_aside(grid)]
     runs += suggest_missing(grid)
     yield from _say([*runs, "Other results follow at the end" if elsewhere else ""], "soft")
     for other in superseded:
         yield from _lay_out_other(other, 2)
     advice = notes
-    if subject and not notes:
+    if article.has_main_claim(first.claims) and not notes:
         advice = unlink(read_if_possible(str(BUNDLED / "results/notes.md")))
     for section in PROMINENT.finditer(advice):
         if text := section["text"].strip():
             yield from (Heading(2, section["title"]), Notes(text, "advice"))
     yield from lay_out_prediction(first)
-    yield from _lay_out_evidence(first, 2, is_first=True)
+    yield from _lay_out_evidence(first, answer, 2, is_first=True)
     if elsewhere:
         yield Heading(2, "Other results", "other-results")
         has_other_kind = any(other.group.facts != first.group.facts for other in elsewhere)
@@ -108,51 +111,58 @@ def unlink(notes: str) -> str:
 
 def _lay_out_other(analysis: Analysis, level: int) -> Iterator[Block]:
     yield Heading(level, analysis.describe_run())
-    headlines = next(iter(analysis.headlines.values()), [])
-    yield from _lay_out_answer(analysis.title(), headlines, is_in_title=False)
+    answer = find_first_headline(analysis)
+    yield from _tell([_emphasize(answer, analysis), *_list_opening_headlines(analysis, answer)], "lead")
     if analysis.group.is_superseded:
         yield from _say([analysis.describe_release()], "soft")
-    yield from _lay_out_overview(analysis, [], is_first=False)
+    yield from _lay_out_overview(analysis, answer, [], is_first=False)
     yield from _collapse(
-        "The measurements behind these results", _lay_out_evidence(analysis, level + 1, is_first=False)
+        "The measurements behind these results", _lay_out_evidence(analysis, answer, level + 1, is_first=False)
     )
 
 
-def _lay_out_opening(analysis: Analysis, title: str) -> Iterator[Block]:
-    """Yield the answer. For the article, the cause follows the bug, and the fix's condition follows the fix."""
-    headlines = next(iter(analysis.headlines.values()), [])
-    claims = analysis.claims if article.get_subject(analysis.claims) else ()
-    of_fix_claims = [analysis.write_headline(claim) for claim in claims if claim.id in article.FIX_CLAIMS]
-    about_fix = [headline for headline in headlines if headline in of_fix_claims]
-    others = [headline for headline in headlines if headline not in of_fix_claims]
-    yield from _lay_out_answer(title, others, is_in_title=not analysis.heading)
-    yield from _say([article_remarks.describe_cause(analysis)])
-    if about_fix:
-        yield from _lay_out_answer(title, about_fix, is_in_title=True)
-        yield Paragraph(article.FIX_CONDITION)
+def _emphasize(answer: Answer, analysis: Analysis, title: str = "") -> Answer:
+    """Return the answer in bold, or else the count of verdicts. What the title has said is left out."""
+    bold = "" if title and answer.text == title else f"**{_add_full_stop(answer.text or analysis.count())}**"
+    return Answer(f"{bold} {answer.rest}".strip(), answer.claim)
 
 
-def _lay_out_answer(title: str, headlines: Sequence[str], *, is_in_title: bool) -> Iterator[Block]:
-    """Yield the title unless the reader has already seen it, and what these headlines add to it."""
-    answer = "" if is_in_title else f"**{_end_sentence(title)}** "
-    additions = [headline.removeprefix(title).removeprefix(".").strip() for headline in headlines]
-    lead = " ".join(map(_end_sentence, filter(None, additions)))
-    if answer or lead:
-        yield Paragraph(answer + lead, "lead")
+def _list_opening_headlines(analysis: Analysis, answer: Answer) -> list[Answer]:
+    """The first stage that has headlines gives them at the top, and every other stage in its section."""
+    return _list_headlines(analysis, next(iter(analysis.headlines), ""), answer)
 
 
-def _lay_out_overview(analysis: Analysis, further_kinds: Sequence[str], *, is_first: bool) -> Iterator[Block]:
+def _list_headlines(analysis: Analysis, stage: str, answer: Answer) -> list[Answer]:
+    claims = [claim for claim in analysis.claims if claim.stage == stage and claim is not answer.claim]
+    return [Answer(headline, claim) for claim in claims if (headline := analysis.write_headline(claim))]
+
+
+def _tell(statements: Iterable[Answer], style: str = "") -> Iterator[Block]:
+    """Join headlines in a paragraph. That ends after a headline with a cause, so that the cause follows no other."""
+    sentences = []
+    for statement in statements:
+        if statement.text:
+            sentences.append(_add_full_stop(statement.text))
+        if statement.claim and statement.claim.cause:
+            yield from (*_say(sentences, style), Paragraph(_add_full_stop(statement.claim.cause)))
+            sentences = []
+    yield from _say(sentences, style)
+
+
+def _lay_out_overview(
+    analysis: Analysis, answer: Answer, further_kinds: Sequence[str], *, is_first: bool
+) -> Iterator[Block]:
     """The lines about ``further_kinds`` follow the first table, and precede all that is collapsed."""
     cells, further_cells = split_cells(analysis)
     effects = build_effects(analysis, cells, is_linked=is_first)
     claims = [*_build_claim_tables(analysis), *_list(remarks.list_misses(analysis), "soft")]
     failures = _list([*remarks.list_failures(analysis), *remarks.list_software_differences(analysis)])
     is_collapsed = effects and len(analysis.judgements()) > MAX_OPEN_CLAIMS
-    verdicts = [*_say([analysis.count() if analysis.claims and analysis.title() != analysis.count() else ""]), *claims]
+    verdicts = [*_say([analysis.count() if analysis.claims and answer.text else ""]), *claims]
 
     if reproduced := reproduction.describe_for_report(analysis):
         yield Paragraph(reproduced, "comparison")
-    yield from _say(analysis.describe_absent_blocks())
+    yield from _say([article.describe_other_pods(analysis.stages_with_other_pods)])
     yield from effects or verdicts
     yield from _list(further_kinds)
     if effects and not is_collapsed:
@@ -183,7 +193,7 @@ def _build_claim_tables(analysis: Analysis) -> Iterator[Block]:
         yield from (TextTable(*part.to_text()) for part in split(replace(grid, columns=columns)) if rows)
 
 
-def _lay_out_evidence(analysis: Analysis, level: int, *, is_first: bool) -> Iterator[Block]:
+def _lay_out_evidence(analysis: Analysis, answer: Answer, level: int, *, is_first: bool) -> Iterator[Block]:
     yield from lay_out_method(analysis, level)
     yield from _list([protect(text) for text in remarks.list_substitutions(analysis)], "soft")
     # The evidence begins with the pods of the first stage. Each later stage has those that it adds.
@@ -205,7 +215,7 @@ def _lay_out_evidence(analysis: Analysis, level: int, *, is_first: bool) -> Iter
         yield Heading(level, title, name if is_first else "")
         yield from _mark_outdated(analysis, name)
         if name != answering_stage:
-            yield from _say(analysis.headlines.get(name, []))
+            yield from _tell(_list_headlines(analysis, name, answer))
         yield from _say(describe_stage_method(comparison))
         yield from _say(explain_stage(comparison, analysis.labels))
         yield from _lay_out_grids(grids["main"] + grids["explanation"])
@@ -246,7 +256,11 @@ def _say(sentences: Iterable[str], style: str = "") -> list[Block]:
 
 def _end_sentence(text: str) -> str:
     """Add a full stop, unless the text ends with punctuation or a command."""
-    return text if text[-1] in ".`?" else f"{text}."
+    return text if text.endswith("`") else _add_full_stop(text)
+
+
+def _add_full_stop(text: str) -> str:
+    return text if text.rstrip("*").endswith((".", "?", "!")) else f"{text}."
 
 
 def _list(items: Sequence[str], style: str = "") -> list[Block]:

@@ -26,7 +26,7 @@ NOT_RECORDED = "# The other settings of the node were not recorded."
 
 def lay_out_prediction(analysis: Analysis) -> Iterator[Block]:
     """Yield the prose before the first claim of CLAIM.md. That of the article would only repeat the answer."""
-    if article.get_subject(analysis.claims):
+    if article.has_main_claim(analysis.claims):
         return
     if text := quote_introduction(analysis.claims_text, _locate_experiment(analysis)):
         yield from (Heading(2, "Prediction"), Notes(text, "scroll"))
@@ -83,7 +83,7 @@ def _locate_experiment(analysis: Analysis) -> str:
 
 
 def _link_manifests(analysis: Analysis) -> Iterator[str]:
-    if not article.get_subject(analysis.claims):
+    if not article.has_main_claim(analysis.claims):
         folder = _locate_experiment(analysis)
         yield f"See also today's [manifests]({folder}/manifests) and [claims]({folder}/CLAIM.md)."
 

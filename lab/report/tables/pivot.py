@@ -37,7 +37,7 @@ def build_grids(analysis: Analysis, stage: str) -> dict[Section, list[Grid]]:
             continue
         points = article_values.get_points(attempt.cell) if has_same_pods else {}
         stage_tables = _list_tables(analysis, stage, attempt.observation)
-        if stage == "class" and article.get_subject(analysis.claims):
+        if stage == "class" and article.has_main_claim(analysis.claims):
             stage_tables = [*stage_tables, evidence.build_gates_table(attempt)]
         for table in stage_tables:
             if not attempt.is_complete and _has_no_result(table, attempt, analysis):
