@@ -8,7 +8,7 @@ from collections.abc import Callable
 from functools import cache
 from pathlib import Path
 
-from lab.core.model import JSON
+from lab.core.model import JSON, UsageError, sha256_text
 
 FOLDER = "_reference"
 """The subfolder of ``results/`` with the results that ship with the lab. No command writes there."""
@@ -36,6 +36,17 @@ def is_damaged_reference(path: Path, read_stamp: Callable[[], bytes]) -> bool:
         return is_in_folder(path)
 
 
+def is_folder(results: Path) -> bool:
+    """Return whether a results folder, such as that of ``--results``, is itself the ``_reference`` of an experiment."""
+    return results.resolve().name == FOLDER
+
+
+def refuse_folder(results: Path) -> None:
+    """Raise UsageError if a command that stores or checks files has got the reference as its results folder."""
+    if is_folder(results):
+        raise UsageError(f"--results {results}: the lab writes nothing to its reference; name another folder")
+
+
 def is_in_folder(path: Path) -> bool:
     """Return whether an attempt's folder has the form ``_reference/<Kubernetes version>/<stage>/<number>``."""
     return path.parent.parent.parent.name == FOLDER
@@ -44,5 +55,19 @@ def is_in_folder(path: Path) -> bool:
 @cache
 def read_shipped_runs() -> frozenset[str]:
     """Return the IDs of all runs whose results have shipped with any release of the lab, from ``shipped_runs.txt``."""
-    lines = Path(__file__).with_name("shipped_runs.txt").read_text(encoding="utf-8").splitlines()
+    return _read_list("shipped_runs.txt")
+
+
+def is_shipped_notes(text: str) -> bool:
+    """Return whether this is the ``notes.md`` of any release, which describes the reference."""
+    return hash_notes(text) in _read_list("shipped_notes.txt")
+
+
+def hash_notes(text: str) -> str:
+    """Hash the words of a ``notes.md``. Other line ends are no edit."""
+    return sha256_text(" ".join(text.split()))[:16]
+
+
+def _read_list(name: str) -> frozenset[str]:
+    lines = Path(__file__).with_name(name).read_text(encoding="utf-8").splitlines()
     return frozenset(line for line in lines if not line.startswith("#"))

@@ -28,9 +28,6 @@ class Result:
 
 def describe_for_report(analysis: Analysis) -> str:
     """Return the paragraph of the summary and the page, or an empty string if the results are not about the article."""
-    # The reference leaves out what the user has measured, and must not answer for what the user has not.
-    if analysis.supplements_own_results:
-        return ""
     sentences = list_sentences(analysis)
     if not sentences:
         return ""

@@ -16,7 +16,7 @@ from lab.report.frames import list_values
 from lab.report.opening import format_title
 from lab.report.summary import pictures
 from lab.report.summary.blocks import Chart
-from lab.report.summary.layout import lay_out, unlink
+from lab.report.summary.layout import lay_out
 from lab.report.versions import name_exactly
 from lab.results import recorded
 from lab.results.grid import ResultGrid
@@ -109,8 +109,13 @@ def _load_templates() -> jinja2.Environment:
     )
     templates.filters["prose"] = _render_prose
     # The page is shared alone.
-    templates.filters["notes"] = lambda text: Markup(MARKDOWN.render(unlink(text)))
+    templates.filters["notes"] = lambda text: Markup(MARKDOWN.render(_unlink(text)))
     return templates
+
+
+def _unlink(notes: str) -> str:
+    """Replace each link to a file with the path of that file, without a leading ``../``."""
+    return re.sub(r"(?<!!)\[([^]]+)\]\((?:\.\./)?(?![\w+.-]+:|#)([^)]+)\)", r"\1 (`\2`)", notes)
 
 
 def _render_prose(text: str) -> Markup:

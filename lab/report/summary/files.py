@@ -12,6 +12,7 @@ from lab.report.summary import check as summary_check
 from lab.report.summary.chart_files import update_charts
 from lab.report.summary.foreign_files import move_aside
 from lab.report.versions import REFERENCE
+from lab.results import reference
 from lab.results.grid import ResultGrid
 from lab.results.reading import Reading
 from lab.results.store import Store
@@ -28,6 +29,8 @@ def write_reports(
     warn: Callable[[str], None],
 ) -> None:
     """Write all reports to the results folder. A user's file of the same name is renamed, with a warning."""
+    if reference.is_folder(store.root):
+        return
     if analyses:
         update_charts(store.root, analyses[0], warn)
     if upgrades := format_upgrades(grid.attempts, experiment):

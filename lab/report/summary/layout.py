@@ -4,9 +4,7 @@ import re
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 
-from lab.core.bundled import BUNDLED
 from lab.core.markdown import protect
-from lab.core.texts import read_if_possible
 from lab.report import article_claims as article
 from lab.report.analysis import PLACEHOLDER, Analysis
 from lab.report.article import remarks as article_remarks
@@ -14,7 +12,7 @@ from lab.report.article import reproduction
 from lab.report.explanations import explain_stage
 from lab.report.kinds import describe_further_kinds
 from lab.report.method import describe_stage_method
-from lab.report.omissions import describe_omissions, describe_set_aside, suggest_missing
+from lab.report.omissions import describe_omissions, suggest_missing
 from lab.report.opening import Answer, find_answer, find_first_headline, format_title
 from lab.report.summary import remarks
 from lab.report.summary.blocks import (
@@ -32,7 +30,7 @@ from lab.report.summary.blocks import (
 from lab.report.summary.chart_files import list_charted_stages
 from lab.report.summary.effects import build_effects, split_cells
 from lab.report.summary.method import lay_out_method, lay_out_prediction
-from lab.report.summary.runs import describe_newest_run
+from lab.report.summary.runs import describe_newest_run, describe_reference
 from lab.report.tables.evidence import quote_rankings
 from lab.report.tables.grids import Grid, split
 from lab.report.tables.pivot import build_grids
@@ -40,6 +38,7 @@ from lab.report.tables.pods import build_pod_grids
 from lab.report.versions import explain_gates, name_cells, name_exactly
 from lab.results.grid import ResultGrid
 from lab.results.reading import Reading
+from lab.results.reference import is_shipped_notes
 
 HOW_TO_READ = Paragraph(
     "Each claim's prediction and falsification condition were recorded before the measurement. "
@@ -55,7 +54,6 @@ COLUMNS = "In the tables that follow, a column that names no version applies to 
 MAX_OPEN_CLAIMS = 10
 """More claims than these are collapsed, if a table of effects gives the overview."""
 NOT_COMPARABLE = "Results from other kinds of nodes share no table with those above."
-NOT_OWN = "You did not measure the reference results. They leave out what you measured on the same kind of node."
 
 
 def lay_out(analyses: Sequence[Analysis], grid: ResultGrid[Reading], notes: str) -> Iterator[Block]:
@@ -66,7 +64,9 @@ def lay_out(analyses: Sequence[Analysis], grid: ResultGrid[Reading], notes: str)
     first, *others = analyses
     # What an earlier release measured in the same environment is part of the answer.
     superseded = [other for other in others if other.group.origin == first.group.origin]
-    elsewhere = others[len(superseded) :]
+    elsewhere = [other for other in others[len(superseded) :] if not other.supplements_own_results]
+    if not first.group.is_reference and is_shipped_notes(notes):
+        notes = ""
 
     title = format_title(first)
     answer = find_answer(first)
@@ -79,15 +79,12 @@ def lay_out(analyses: Sequence[Analysis], grid: ResultGrid[Reading], notes: str)
         yield from _tell([lead, *_list_opening_headlines(first, answer)], "lead")
     yield from _say([first.describe_run()], "soft")
     yield from _lay_out_overview(first, answer, describe_further_kinds([first], analyses), is_first=True)
-    runs = [*describe_newest_run(first, grid), *describe_omissions(grid), *describe_set_aside(grid)]
+    runs = [*describe_newest_run(first, grid), *describe_omissions(grid), *describe_reference(first, grid)]
     runs += suggest_missing(grid)
     yield from _say([*runs, "Other results follow at the end" if elsewhere else ""], "soft")
     for other in superseded:
         yield from _lay_out_other(other, 2)
-    advice = notes
-    if article.has_main_claim(first.claims) and not notes:
-        advice = unlink(read_if_possible(str(BUNDLED / "results/notes.md")))
-    for section in PROMINENT.finditer(advice):
+    for section in PROMINENT.finditer(notes):
         if text := section["text"].strip():
             yield from (Heading(2, section["title"]), Notes(text, "advice"))
     yield from lay_out_prediction(first)
@@ -95,18 +92,12 @@ def lay_out(analyses: Sequence[Analysis], grid: ResultGrid[Reading], notes: str)
     if elsewhere:
         yield Heading(2, "Other results", "other-results")
         has_other_kind = any(other.group.facts != first.group.facts for other in elsewhere)
-        has_reference = any(other.supplements_own_results for other in elsewhere)
-        yield from _say([NOT_COMPARABLE if has_other_kind else "", NOT_OWN if has_reference else ""])
+        yield from _say([NOT_COMPARABLE if has_other_kind else ""])
     for other in elsewhere:
         yield from _lay_out_other(other, 3)
     yield from _collapse("Excluded attempts", _list(remarks.list_excluded(grid)))
     if rest := PROMINENT.sub("", notes).strip():
         yield Collapsed("Notes", [Notes(rest, "scroll")])
-
-
-def unlink(notes: str) -> str:
-    """Replace each link to a file with the path of that file, without a leading ``../``."""
-    return re.sub(r"(?<!!)\[([^]]+)\]\((?:\.\./)?(?![\w+.-]+:|#)([^)]+)\)", r"\1 (`\2`)", notes)
 
 
 def _lay_out_other(analysis: Analysis, level: int) -> Iterator[Block]:

@@ -7,7 +7,7 @@ from lab.report.analysis import Analysis
 from lab.report.article import remarks as article_remarks
 from lab.report.omissions import group_invalid, sort_for_display
 from lab.report.reruns import read_sampling
-from lab.report.versions import REFERENCE, name_cells
+from lab.report.versions import name_cells
 from lab.results.choice import format_attempt, get_choice_key
 from lab.results.contrast import get_software
 from lab.results.grid import ResultGrid
@@ -145,11 +145,11 @@ def list_excluded(result_grid: ResultGrid[Reading]) -> list[str]:
     """List excluded attempts and the verdicts that a newer attempt changed, to expose retrying until a claim holds."""
     lines = [f"{reason}: {', '.join(names)}" for reason, names in group_invalid(result_grid).items()]
     chosen = {get_choice_key(attempt): attempt for attempt in result_grid.chosen}
-    own_first = sorted(sort_for_display(result_grid.replaced), key=lambda attempt: attempt.is_reference)
-    for attempt in own_first:
+    has_own = not all(attempt.is_reference for attempt in result_grid.chosen)
+    for attempt in sort_for_display(result_grid.replaced):
+        if attempt.is_reference and has_own:
+            continue
         name = format_attempt(attempt)
-        if attempt.is_reference:
-            name += f" {REFERENCE}"
         successor = chosen.get(get_choice_key(attempt), attempt)
         description = "; ".join([name, *_list_changed_verdicts(attempt, successor)])
         lines.append(f"{_explain_replacement(attempt, successor)}: {description}")
@@ -161,8 +161,6 @@ def _explain_replacement(old: Reading, new: Reading) -> str:
         return "outdated, and not among the experiment's stages"
     if old is not new and old.measurement == new.measurement:
         return "a copy of another attempt"
-    if old.is_reference and not new.is_reference:
-        return "replaced by your attempt"
     if read_sampling(old) != read_sampling(new):
         return "measured with other flags"
     if old.started_unix > new.started_unix:

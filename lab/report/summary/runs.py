@@ -1,9 +1,13 @@
-"""Find the newest run by the start times in the stamps, and tell its results from those of earlier runs."""
+"""Find the newest run by the start times in the stamps, and tell its results from earlier ones and the reference."""
 
+import os
+import shlex
 from collections.abc import Sequence
 from datetime import UTC, datetime
 
 from lab.report.analysis import Analysis
+from lab.report.omissions import describe_set_aside
+from lab.results import reference
 from lab.results.choice import rank
 from lab.results.grid import ResultGrid
 from lab.results.reading import Reading
@@ -31,6 +35,20 @@ def describe_newest_run(analysis: Analysis, grid: ResultGrid[Reading]) -> list[s
         sentences.append(f"{subject} ({_format_start(run_attempts)}) measured {stages}")
         sentences.append("The rest is from earlier runs on the same kind of node")
     return sentences
+
+
+def describe_reference(analysis: Analysis, grid: ResultGrid[Reading]) -> list[str]:
+    """Say where the reference is, if ``analysis`` has the user's results. A summary of those leaves it out."""
+    if analysis.group.is_reference:
+        return describe_set_aside(grid)
+    stored = [candidate.attempt for candidates in grid.candidates.values() for candidate in candidates]
+    shipped = [attempt.path for attempt in stored if attempt.is_reference]
+    folder = next((path.parents[2] for path in shipped if reference.is_in_folder(path)), None)
+    if folder is None:
+        return ["`lab judge` lists the reference results that come with the lab."] if shipped else []
+    location = shlex.quote(os.path.relpath(folder, analysis.experiment.results.parent))
+    command = f"`lab summary --results {location}`"
+    return [f"In the experiment's folder, {command} shows the reference results that come with the lab."]
 
 
 def _format_start(attempts: Sequence[Reading]) -> str:
