@@ -36,7 +36,7 @@ def lay_out_method(analysis: Analysis, level: int) -> Iterator[Block]:
     """Yield how often each stage was measured, and with which settings. The tables of pods and steps have the rest."""
     tables = [analysis.group.tables[stage] for stage in analysis.measured_stages]
     yield Heading(level, "Method")
-    yield Paragraph(" ".join([*_count_measurements(analysis), *_describe_threshold(tables)]))
+    yield Paragraph(" ".join([*_count_measurements(analysis), *_describe_threshold(analysis)]))
     by_settings = group_pairs((_format_toml(table, analysis), table.stage) for table in tables)
     for settings, stages in by_settings.items():
         if settings:
@@ -58,12 +58,16 @@ def _count_measurements(analysis: Analysis) -> Iterator[str]:
         yield f"For {_name_stages(repeated)}, the sections below give the number of repetitions."
 
 
-def _describe_threshold(tables: list[StageTable]) -> Iterator[str]:
-    """Say which threshold the lab chose. The settings have that of the user."""
+def list_chosen_thresholds(analysis: Analysis) -> list[str]:
+    """List the eviction thresholds that the lab chose. The settings have that of the user."""
+    tables = [analysis.group.tables[stage] for stage in analysis.measured_stages]
     chosen = [table for table in tables if eviction_threshold.INPUT not in table.attempts[0].stamp.inputs]
-    if thresholds := list(dict.fromkeys(table.setup[node_setup.THRESHOLD] for table in chosen)):
+    return list(dict.fromkeys(table.setup[node_setup.THRESHOLD] for table in chosen))
+
+
+def _describe_threshold(analysis: Analysis) -> Iterator[str]:
+    if thresholds := list_chosen_thresholds(analysis):
         yield f"The lab set the kubelet's hard eviction threshold for `memory.available` to {' or '.join(thresholds)}."
-        yield "To be sure of the same threshold, write it as `evictionHard` under `[kubelet]`."
 
 
 def _format_toml(table: StageTable, analysis: Analysis) -> str:

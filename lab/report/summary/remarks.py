@@ -14,6 +14,7 @@ from lab.results.grid import ResultGrid
 from lab.results.reading import Reading
 from lab.results.tables import StageTable
 from lab.stages.common.admissions.records import group_substitutions, read_admissions
+from lab.stages.common.values.notes import Note
 
 VERDICT_LABELS = {
     Verdict.HELD: "✅ held",
@@ -87,27 +88,34 @@ def _join_lines(text: str) -> str:
 def list_notes(
     analysis: Analysis, comparison: StageTable, *, with_problems: bool = True, with_remarks: bool = True
 ) -> list[str]:
-    """List a stage's notes and problems, followed by their versions unless they apply to all."""
+    """List each of a stage's notes and problems once, with its steps or pods, and its versions unless it has all."""
     stage = analysis.stages[comparison.stage]
-    by_note: dict[str, list[Cell]] = {}
+    by_text: dict[str, dict[str, list[Cell]]] = {}
     for attempt in comparison.attempts:
-        notes: list[str] = []
+        notes: list[str | Note] = []
         if attempt.observation is not None:
             if with_remarks:
                 notes.extend(stage.remarks(attempt.observation))
             notes.extend(stage.notes(attempt.observation, analysis.labels))
         for name, pod in read_admissions(attempt.raw()).items():
-            notes.extend(f"{analysis.labels.get(name, name)}: {text}" for text in pod.remarks)
+            notes.extend(Note(analysis.labels.get(name, name), text) for text in pod.remarks)
         if attempt.problem and with_problems:
             notes.append(f"problem: {attempt.problem}")
-        for note in dict.fromkeys(map(_join_lines, notes)):
-            by_note.setdefault(note, []).append(attempt.cell)
+        for note in (Note("", note) if isinstance(note, str) else note for note in notes):
+            cells = by_text.setdefault(_join_lines(note.text), {}).setdefault(_join_lines(note.place), [])
+            if attempt.cell not in cells:
+                cells.append(attempt.cell)
+
+    def name_versions(cells: list[Cell]) -> str:
+        return "" if len(cells) == len(comparison.attempts) else f" ({name_cells(cells, analysis.group.cells)})"
+
     lines = []
-    for note, cells in by_note.items():
-        if len(cells) == len(comparison.attempts):
-            lines.append(note)
+    for text, by_place in by_text.items():
+        versions = {place: name_versions(cells) for place, cells in by_place.items()}
+        if len(set(versions.values())) == 1:
+            lines.append(str(Note("; ".join(versions), text + next(iter(versions.values())))))
         else:
-            lines.append(f"{note} ({name_cells(cells, analysis.group.cells)})")
+            lines.append(str(Note("; ".join(place + names for place, names in versions.items()), text)))
     return lines
 
 

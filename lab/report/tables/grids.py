@@ -55,6 +55,7 @@ class Grid:
     columns: Sequence[Column]
     caption: str = ""
     default_versions: str = ""
+    compares_times: bool = False
 
     @classmethod
     def from_rows(cls, index: str, versions: Sequence[str], rows: Sequence[tuple[str, Sequence[str]]]) -> Grid:
