@@ -61,15 +61,16 @@ NODE_CHANGES = (
         first_minor=35,
         last_minor=37,
         applies=_restarts_with_both_probes,
-        text="After a container restarts, its liveness probe does not wait for its startup probe, and can kill it.",
+        text="After a liveness probe has killed a container, it does not wait for the startup probe of the new "
+        "container, and can kill that one too.",
         pull_request=134746,
     ),
     NodeChange(
         experiment="kubelet-restart",
         first_minor=35,
         applies=_has_startup_probe,
-        text="If the kubelet restarts before a startup probe has passed, the container counts as started, "
-        "so its pod can become ready too early.",
+        text="If the kubelet restarts before a startup probe has passed, the container counts as started. "
+        "Its liveness probe can then kill it, and without a readiness probe it gets traffic.",
         pull_request=134746,
     ),
     NodeChange(
