@@ -123,7 +123,7 @@ def try_pod(
 ) -> int:
     """Check your manifests on several versions: every object, then the pods.
 
-    The API server of each version judges every object in a dry run. One pod of each workload then runs on a real node,
+    The API server of each version validates every object in a dry run. One pod of each workload then runs on a real node,
     under the LimitRanges, quotas, Pod Security labels, RuntimeClasses and PriorityClasses of the input.
 
     Examples:
@@ -131,7 +131,7 @@ def try_pod(
       lab try web.yaml --versions 1.37 --real-images
 
     Exit code:
-      0  measured or rejected
+      0  every pod was measured, or rejected by the API server
          with --find-limit: every container has a tested limit
       1  with --strict: an object is newly rejected, a pod no longer runs or
          gets a lower class, or a file or chart could not be judged
