@@ -8,12 +8,12 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
 
 from lab.core.model import JSON, Raw
-from lab.kubernetes.contract import PROJECT_FOLDER
 from lab.manifest.workloads import get_mapping, list_mappings
 from lab.nodes.host import Command
 from lab.parsers.pods import ListedPod, parse_pod_list
 from lab.stages.common.admissions.records import read_admissions
 from lab.stages.common.collecting.context import StageContext
+from lab.stages.common.collecting.services import list_output_properties, start_service
 from lab.workload_stages.pod_history.timeline import Kind
 from lab.workload_stages.watch.observation import Usage, WatchedPod
 from lab.workload_stages.watch.outcome import ROUNDING_S
@@ -162,20 +162,7 @@ class Round:
 def sample_memory(ctx: StageContext) -> Iterator[None]:
     """Sample the memory of all pods during a block, and save the samples."""
     interval_s = _choose_interval(ctx.experiment.get_settings("watch").duration_s)
-    start = (
-        "systemd-run",
-        "--quiet",
-        "--collect",
-        "--unit=lab-memory",
-        "--slice=lab.slice",
-        "--service-type=notify",
-        f"--property=StandardOutput=truncate:{_OUTPUT}",
-        "--property=StandardError=journal",
-        "python3",
-        f"{PROJECT_FOLDER}/node-scripts/{SCRIPT}",
-        str(interval_s),
-    )
-    ctx.host.run(Command(argv=start, timeout_s=120))
+    start_service(ctx, "lab-memory", list_output_properties(_OUTPUT), SCRIPT, str(interval_s))
     yield
     stop = ("sh", "-c", f"systemctl stop lab-memory; cat {_OUTPUT}")
     result = ctx.host.run(Command(argv=stop, timeout_s=150))

@@ -8,7 +8,6 @@ from lab.core.model import JSON, Interrupted, UsageError
 from lab.experiment.model import Experiment
 from lab.experiment.schema import to_tuple
 from lab.kubernetes.client.status import Status, read_status
-from lab.kubernetes.contract import PROJECT_FOLDER
 from lab.nodes.host import Command, Deadline
 from lab.nodes.journal import JournalPosition
 from lab.parsers.kubelet_log import LIFECYCLE_MARKS, STOP_MARKS, select_lines
@@ -16,6 +15,7 @@ from lab.preparation.masks.masked_output import mask_output
 from lab.preparation.real_images import validate_pods
 from lab.stages import by_name
 from lab.stages.common.collecting.context import POD_START_S, StageContext, poll
+from lab.stages.common.collecting.services import list_output_properties, start_service
 from lab.stages.common.collecting.shelter import shelter
 from lab.stages.common.collecting.startup import StartWatch
 from lab.stages.common.contract import Setup
@@ -26,11 +26,6 @@ from lab.workload_stages.watch.history import History
 
 SCRIPT = "pod_watch.py"
 OUTPUT_FILE = "/run/lab-watch.jsonl"
-START = (
-    "systemd-run", "--quiet", "--collect", "--unit=lab-watch", "--slice=lab.slice", "--service-type=notify",
-    f"--property=StandardOutput=truncate:{OUTPUT_FILE}", "--property=StandardError=journal",
-    "python3", f"{PROJECT_FOLDER}/node-scripts/{SCRIPT}",
-)  # fmt: skip
 STOP = ("sh", "-c", f"systemctl stop lab-watch; cat {OUTPUT_FILE}")
 ShouldStop = Callable[[Mapping[str, Status]], bool]
 """Decides from the status of each pod whether to end a window early."""
@@ -137,7 +132,7 @@ def run_window(
 ) -> None:
     """Create pods, watch them and save what happened. ``ctx`` must come from :func:`mask_output`."""
     cursor = ctx.get_journal_cursor()
-    ctx.host.run(Command(argv=START, timeout_s=120))
+    start_service(ctx, "lab-watch", list_output_properties(OUTPUT_FILE), SCRIPT)
     history = History()
     with ctx.gate.submit(ctx, names):
         failures = _create_pods(ctx, names, history, extend)
