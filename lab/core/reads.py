@@ -8,6 +8,7 @@ Keys = tuple[str | int | None, ...]
 PODS = "pods"
 """The name of the value that says which pods exist."""
 _COLLECTIONS = ("steps", "runs", "neighbours", PODS, "containers")
+SAMPLES = "samples"
 _CGROUPS = ("pod", "container")
 
 
@@ -24,7 +25,7 @@ class Read:
     pod: str | None = None
     container: str | None = None
     item: str | None = None
-    """The text that the claim looks for in this list, or what it reads of this cgroup or of the node."""
+    """The text that the claim looks for in this list, or what it reads of this cgroup, node or set of samples."""
     is_counted: bool = False
     """Whether the claim asks how many or which pods this list has, and not only for their order."""
     length: int = 0
@@ -48,7 +49,7 @@ class Read:
             return replace(read, name=".".join([name, *fields]))
         if name == PODS and fields:
             return replace(read, name=name, pod=fields[0])
-        if name in (*_CGROUPS, "node") and fields:
+        if name in (*_CGROUPS, "node", SAMPLES) and fields:
             return replace(read, name=name, item=fields[0])
         return replace(read, name=name)
 

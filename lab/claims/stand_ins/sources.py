@@ -5,7 +5,7 @@ from dataclasses import replace
 
 from lab.claims.named_pods import name_pod
 from lab.core.model import JSON
-from lab.core.reads import Read
+from lab.core.reads import SAMPLES, Read
 from lab.experiment.schema import to_tuple
 from lab.experiment.substitution import values
 from lab.experiment.substitution.pod_state import DEFAULT_GRACE_PERIOD_S, PodState
@@ -62,6 +62,7 @@ _VALUES_BY_EVENT = {
 }
 _USAGE_WORDS = frozenset({"current", "peak", "stat", "events", "pressure", "procs", "threads"})
 """The words in the names of the cgroup files that show what a program does, such as ``memory_current``."""
+_FILES_BY_SAMPLE = {"memory_max": "memory_max", "cpu_limit": "cpu_max"}
 _KILL_LISTS = ("killed", "killed_containers")
 _SHORTAGE = Read(owner="step", name="shortage")
 
@@ -93,6 +94,8 @@ def _depends_on_preemption(read: Read, step: JSON) -> bool:
 
 def _rename(read: Read) -> Read:
     """Return a value of a pod in the terms of the declarations."""
+    if read.name == SAMPLES:
+        return _rename_samples(read)
     status_field = read.name.replace("initContainerStatuses", "containerStatuses")
     # A field such as status.conditions.type counts as status.conditions.
     fields = [field for field in _VALUES_BY_STATUS_FIELD if f"{status_field}.".startswith(f"{field}.")]
@@ -107,6 +110,14 @@ def _rename(read: Read) -> Read:
         return read
     owner, _, name = value.partition(".")
     return replace(read, owner=owner, name=name, item=None, is_counted=owner == "step")
+
+
+def _rename_samples(read: Read) -> Read:
+    """A sampled limit is the setting in a cgroup file. Any other sample shows what a program does."""
+    file = _FILES_BY_SAMPLE.get(str(read.item))
+    if file is None:
+        return replace(read, owner="container", name="peak_mib", item=None)
+    return replace(read, name="pod", item=file) if read.owner == "pod" else replace(read, name=file, item=None)
 
 
 def _name_subject(read: Read) -> Read:
@@ -145,7 +156,7 @@ def _trace_action(read: Read, step: JSON, state: ClusterState | None) -> Iterato
         yield from _trace_waits(step)
     elif read.name == "hangs":
         yield Read(owner="pod", name="ready")
-    elif read.name == "available_mib":
+    elif read.name in ("available_mib", SAMPLES):
         yield _SHORTAGE
     elif read.name == "node":
         yield from (Read(owner="step", name=name) for name in PRESSURE_CONDITIONS if read.item in (None, name))

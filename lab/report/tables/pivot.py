@@ -95,11 +95,12 @@ def _list_tables(analysis: Analysis, name: str, observation: object) -> list[Tab
     stage = analysis.stages[name]
     if stage.tables_for_claims is None:
         return stage.tables(observation, analysis.labels)
-    claimed: set[str] = set()
-    for claim in analysis.claims:
-        if claim.stage == name:
-            claimed |= list_words(claim)
-    return stage.tables_for_claims(observation, analysis.labels, claimed)
+    return stage.tables_for_claims(observation, analysis.labels, list_claimed(analysis, name))
+
+
+def list_claimed(analysis: Analysis, stage: str) -> set[str]:
+    """Return the attributes and keys in the claims of a stage, such as ``restarts`` and ``web``."""
+    return {word for claim in analysis.claims if claim.stage == stage for word in list_words(claim)}
 
 
 def merge_tables(tables: Mapping[Cell, Table], known: Sequence[Cell]) -> Grid:

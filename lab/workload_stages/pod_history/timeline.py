@@ -205,6 +205,11 @@ class Timeline:
         self.events += ordered
         return tuple(ordered)
 
+    @property
+    def names(self) -> Mapping[str, str]:
+        """The name of every pod so far, by UID."""
+        return self._names
+
     def name_pod(self, logged: str) -> str:
         """Return what events call a pod of the kubelet's log: ``web`` for ``shop/web`` if it is the experiment's."""
         name = strip_namespace(logged)

@@ -1,7 +1,7 @@
 """Fill the record of a container from a snapshot and the timeline up to it."""
 
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 
 from lab.kubernetes.client.status import ContainerStatus
@@ -20,6 +20,7 @@ from lab.workload_stages.pod_history.containers import (
 )
 from lab.workload_stages.pod_history.starved_containers import find_starved_containers
 from lab.workload_stages.pod_history.timeline import UNKNOWN_CONTAINER, Event, Kind, parse_time
+from lab.workload_stages.steps.samples.values import NO_SAMPLES, Sampled
 
 _STATUS_PATHS = {"restarts": ("restartCount",), "ready": ("ready",), "started": ("started",)}
 
@@ -48,6 +49,7 @@ class StepContainer(ContainerRecord):
     termination: Event | None
     logs: Sequence[ContainerLog] | None
     locate_in_status: Callable[..., RawLine] = lambda *path: ""
+    samples: Sampled = NO_SAMPLES
 
     def locate(self, name: str) -> RawLine:
         """Return the line of a log that has the value, or else that of the status."""
@@ -107,6 +109,11 @@ def read_gone_containers(ending: Ending) -> dict[str, StepContainer]:
             logs=ending.logs.get(name) or None,
         )
     return containers
+
+
+def add_samples(containers: Mapping[str, StepContainer], pod: Sampled) -> dict[str, StepContainer]:
+    """Return the containers of a pod, each with its own samples."""
+    return {name: replace(item, samples=replace(pod, container=name)) for name, item in containers.items()}
 
 
 def _locate_in_status(pod: ListedPod, container: Container, *path: str) -> RawLine:

@@ -33,6 +33,8 @@ from lab.workload_stages.steps.pod_events import (
     read_pod_events,
 )
 from lab.workload_stages.steps.replaced import explain_replaced
+from lab.workload_stages.steps.samples.parser import SAMPLES_FILE, SampleReader, StepSamples
+from lab.workload_stages.steps.samples.values import NO_SAMPLES, Sampled
 from lab.workload_stages.steps.unseen_pressure import PressTracker
 
 PER_STEP = ("evictions.log", "lifecycle.log", "events.json", CHANGES_FILE, inside.INSIDE_FILE, container_logs.LOGS_FILE)
@@ -68,6 +70,7 @@ class PodSnapshot:
     reader: TextReader
     containers: Mapping[str, StepContainer]
     events: PodEvents
+    samples: Sampled = NO_SAMPLES
 
     @property
     def container_starvation(self) -> Starvation | None:
@@ -118,6 +121,7 @@ class GonePod:
 
     ending: Ending
     events: PodEvents
+    samples: Sampled = NO_SAMPLES
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -141,6 +145,7 @@ class Snapshot:
     """When it was taken, on the node's clock."""
     has_gap: bool = False
     """Whether the watch may have missed a change of a pod since the previous snapshot."""
+    samples: StepSamples | None = None
 
     def select(self, kind: Kind) -> list[Event]:
         """Return the events of one kind."""
@@ -233,6 +238,8 @@ def parse(raw: Raw) -> StepResults:
     tracker = EventTracker()
     presses = PressTracker()
     waits = Waits.from_raw(raw)
+    engine = Engine.from_raw(raw)
+    samples = SampleReader(waits, is_user_mode=engine.is_user_mode)
     applied: set[str] = set()
     valid_steps = int(raw.get(VALID_STEPS, len(plan["steps"])))
     for number, step in enumerate(plan["steps"], start=1):
@@ -246,7 +253,7 @@ def parse(raw: Raw) -> StepResults:
         # The kernel log is the last file of a snapshot.
         snapshot = None
         if "kernel.log" in step_files:
-            snapshot = _parse_snapshot(files, number, timeline, changes, tracker, waits)
+            snapshot = _parse_snapshot(files, number, timeline, changes, tracker, samples, waits)
         result = _parse_step(step, number, step_files, files, snapshot, waits)
         applied.update(to_tuple(step.get("apply")))
         # Releases up to 0.11.2 took such a step, and stored the refusal.
@@ -259,7 +266,6 @@ def parse(raw: Raw) -> StepResults:
                 result = replace(result, problem=problem, has_unseen_pressure=True)
         steps[str(step["name"])] = result
     has_real_images = any(name.endswith(container_logs.LOGS_FILE) for name in raw)
-    engine = Engine.from_raw(raw)
     has_slow_images = has_real_images and engine.is_user_mode
     return StepResults(steps=steps, has_slow_images=has_slow_images, engine=engine)
 
@@ -325,7 +331,13 @@ def _parse_command(answer: JSON, number: int, reader: TextReader) -> CommandResu
 
 
 def _parse_snapshot(
-    files: Raw, number: int, timeline: Timeline, changes: ChangeReader, tracker: EventTracker, waits: Waits
+    files: Raw,
+    number: int,
+    timeline: Timeline,
+    changes: ChangeReader,
+    tracker: EventTracker,
+    samples: SampleReader,
+    waits: Waits,
 ) -> Snapshot:
     def locate(name: str) -> File:
         return f"{number}-{name}", files[name]
@@ -354,6 +366,7 @@ def _parse_snapshot(
     adjusted = tracker.adjust(events, statuses or (), list(listed.values()))
     doubts = find_step_doubts(files, is_watched=statuses is not None, has_gap=has_gap)
     limited = find_limited_pods(files)
+    sampled = samples.read(*locate(SAMPLES_FILE), timeline.names, time_s) if SAMPLES_FILE in files else None
 
     def select_events(name: str, late: Starvation | None = None) -> PodEvents:
         pod_events = [event for event in adjusted if event.pod == name]
@@ -363,7 +376,7 @@ def _parse_snapshot(
     gone_pods = {}
     for name, ending in endings.items():
         if name not in listed:
-            gone_pods[name] = GonePod(ending=ending, events=select_events(name))
+            gone_pods[name] = GonePod(ending=ending, events=select_events(name), samples=Sampled(sampled, name))
     pods = {}
     for name, pod in listed.items():
         containers = read_containers(
@@ -377,6 +390,7 @@ def _parse_snapshot(
             reader=reader,
             containers=containers,
             events=select_events(name, _find_container_starvation(containers)),
+            samples=Sampled(sampled, name),
         )
     ranking = None
     ranking_source = ""
@@ -395,6 +409,7 @@ def _parse_snapshot(
         binaries=_describe_binaries(files),
         time_s=time_s,
         has_gap=has_gap,
+        samples=sampled,
     )
 
 

@@ -18,6 +18,7 @@ from lab.workload_stages.steps.descriptions import describe_action, describe_con
 from lab.workload_stages.steps.observation import PodSnapshot, Snapshot, StepResult, StepResults
 from lab.workload_stages.steps.outcomes import describe_outcome
 from lab.workload_stages.steps.refusals import omit_quotations
+from lab.workload_stages.steps.samples.values import UNREPRESENTATIVE_CPU
 from lab.workload_stages.steps.value_rows import list_value_entries
 
 GAP = "the watch of the API server had a gap, so a state that did not last may be missing"
@@ -186,6 +187,8 @@ def _iter_state(row: tuple[str, str], pod: PodSnapshot, *, names_containers: boo
 def notes(results: StepResults, labels: Labels) -> list[str]:
     """List rejections, timeouts, the output of commands, and the components' messages about events."""
     lines = [UNREPRESENTATIVE] if results.has_slow_images else []
+    if results.engine.is_user_mode and any(step.state and step.state.samples for step in results.steps.values()):
+        lines.append(f"the samples of CPU usage are {UNREPRESENTATIVE_CPU}")
     reported: set[str] = set()
     for name, step in results.steps.items():
         texts = [step.problem, step.hangs, *_iter_answer(step)]

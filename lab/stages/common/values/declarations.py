@@ -149,6 +149,7 @@ class Value:
     * ``subject``: the name in general terms, such as ``cpu.weight (container)``
     * ``source``: the file and line of the raw output
     * ``is_withheld``: the value is left out as unreliable, for example because the node was short of CPU time
+    * ``time_s``: when a sample of a value over time was taken; None for any other value
     """
 
     pod: str
@@ -166,6 +167,7 @@ class Value:
     key: str = ""
     subject: str = ""
     is_withheld: bool = False
+    time_s: float | None = None
 
     @property
     def is_time(self) -> bool:
