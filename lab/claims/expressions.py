@@ -19,7 +19,7 @@ import simpleeval
 from lab.claims import hidden, operands
 from lab.claims.hidden import Hidden, HiddenList, HiddenText, Truth, Undecided
 from lab.claims.operands import OperandError, abbreviate
-from lab.claims.view_records import Trace, Unexplained, ViewRecord, unwrap
+from lab.claims.view_records import FileText, Trace, Unexplained, ViewRecord, unwrap
 from lab.core.blame import Blame
 from lab.core.formatting import MIB
 from lab.core.model import GATED_COMPONENTS, PRIMARY_COMPONENTS, Cell, Missing
@@ -149,7 +149,7 @@ def _build_evaluator(names: ViewRecord, gate: Callable[..., bool]) -> Any:
 
     def evaluate_attribute(node: ast.Attribute) -> Any:
         value = evaluator._eval(node.value)
-        if not isinstance(value, ViewRecord):
+        if not isinstance(value, ViewRecord | FileText):
             raise TypeError(f"cannot read .{node.attr}: {abbreviate(value)} is not a record")
         return value[node.attr]
 

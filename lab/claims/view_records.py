@@ -3,15 +3,25 @@
 import math
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
-from typing import Any
+from typing import Any, Self
 
 from lab.claims import operands
 from lab.claims.api_objects import ApiObject
 from lab.claims.hidden import HiddenList, HiddenText, Undecided
 from lab.claims.operands import OperandError
+from lab.core.blame import Blame
 from lab.core.model import Extended, Missing
-from lab.core.partial_text import UNKNOWN_KEYS, PartialList, PartialText, TextReader, UnknownPart, UnknownValue
+from lab.core.partial_text import (
+    UNKNOWN_KEYS,
+    CompleteRecord,
+    PartialList,
+    PartialText,
+    TextReader,
+    UnknownPart,
+    UnknownValue,
+)
 from lab.core.reads import Keys, Read
+from lab.parsers.cgroup_files import KeyedText
 
 
 class Unexplained(Missing):
@@ -72,6 +82,8 @@ class ViewRecord:
             return HiddenText.from_text(label, value)
         if isinstance(value, PartialList):
             return HiddenList(label, value)
+        if isinstance(value, KeyedText):
+            return FileText(value, ViewRecord((*self._keys, key), value.by_key, self._trace, label))
         if isinstance(value, ApiObject):
             return _ApiRecord((*self._keys, key), value, self._trace, label)
         if isinstance(value, (Mapping, list, tuple)):
@@ -83,6 +95,10 @@ class ViewRecord:
         # The strings in lists are names.
         is_text = isinstance(value, str) and (not self.is_mapping or str(key).startswith("cpuset"))
         return operands.Text(value) if is_text else value
+
+    def hide_whole(self) -> None:
+        """Leave the whole of this record out of a verdict's reason, because the expression goes on to a part of it."""
+        self._trace.shown.pop(self._path, None)
 
     def has_extra(self, key: Any) -> bool:
         """Return whether a key can be read although it is not listed."""
@@ -120,7 +136,11 @@ class ViewRecord:
             label = self._format_path(key)
             if self.is_mapping and UNKNOWN_KEYS in self._raw:
                 unknown = self._raw[UNKNOWN_KEYS]
-                raise UnknownValue(unknown.explain(f"{label} was not found, and the log"), unknown.blame)
+                source = "output" if self._keys[-1] == "values" else "log"
+                raise UnknownValue(unknown.explain(f"{label} was not found, and the {source}"), unknown.blame)
+            if isinstance(self._raw, CompleteRecord):
+                keys = f"its keys are {', '.join(self._raw)}" if self._raw else "it has no keys"
+                raise UnknownValue(f"{self._path} has no {key}; {keys}", Blame.PODS)
             if self.is_mapping and not self._raw:
                 # A pod that never ran has no containers, and the stage knows why.
                 raise Unexplained(f"{label} was not measured")
@@ -157,6 +177,30 @@ class ViewRecord:
         value = children if self.is_mapping else list(children.values())
         self._trace.shown[self._path] = value
         return value
+
+
+class FileText(str):
+    """A cgroup file such as ``io.stat``. It compares as its whole text, and is otherwise a mapping of its keys."""
+
+    record: ViewRecord
+
+    def __new__(cls, text: str, record: ViewRecord) -> Self:
+        """Return the text of a file whose values ``record`` has."""
+        file = super().__new__(cls, text)
+        file.record = record
+        return file
+
+    def __getitem__(self, key: Any) -> Any:
+        if not isinstance(key, str):
+            return super().__getitem__(key)
+        self.record.hide_whole()
+        return self.record[key]
+
+    def __iter__(self) -> Iterator[Any]:
+        return iter(self.record)
+
+    def __len__(self) -> int:
+        return len(self.record)
 
 
 class _ApiRecord(ViewRecord):

@@ -3,6 +3,7 @@
 import re
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
+from typing import Any
 
 from lab.core.blame import Blame
 from lab.core.masks import split_at_masks
@@ -55,6 +56,10 @@ class PartialText(str):
     """Text that reports show as it is stored. Claims read its ``parts``, of which at least one is an unknown part."""
 
     parts: tuple[Part, ...]
+
+
+class CompleteRecord(dict[str, Any]):
+    """The values in a text that was read whole, such as a cgroup file. Measuring again would not add a missing key."""
 
 
 class PartialList(list[str]):

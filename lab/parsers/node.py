@@ -10,6 +10,7 @@ from lab.core.model import JSON, Raw
 from lab.core.old_rules import OldRule
 from lab.core.version import Version
 from lab.kubernetes.node_facts import NodeFacts, parse_feature_gates, parse_node_facts
+from lab.parsers.cgroup_files import CgroupFile, parse_cgroup_files
 from lab.parsers.inside import INSIDE_FILE, Sourced, parse_inside, read_variables, read_volumes, read_write
 from lab.parsers.lines import Record, add_sources, filter_by_kind, parse_records
 from lab.parsers.pods import Container, ListedPod, parse_pod_list
@@ -24,14 +25,10 @@ from lab.rules.quantities import parse_quantity
 
 FILES = tuple(cgroups.UNITS)
 COMPARED = (WEIGHT, CPU_MAX, MEMORY_MAX)
-CGROUPS = "/sys/fs/cgroup"
-EXTRA_FILE_LINE = re.compile(rf"^{CGROUPS}(/.*)/([^/:]+):(.*)$")
-KEYED_VALUE = re.compile(r"^([a-zA-Z_][\w.]*) (\d+)$")
 QUOTA = re.compile(r'(cpu\.max[": ]+)(\d+) (\d+)\b')
 DOUBLINGS = (2, 4, 8)
 """Under CPU starvation the kernel doubles a cgroup's quota and period (``cfs_period_timer: period too short, scaling
 up``). The ratio is unchanged, so such values are scaled back to the period that the kubelet set."""
-AdditionalFile = Sourced | dict[str, Sourced]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -39,7 +36,7 @@ class ObservedCgroup:
     """A cgroup that was read at ``source``. ``more`` holds the additional files that the experiment requests."""
 
     files: Files = field(default_factory=lambda: dict.fromkeys(FILES))
-    more: Mapping[str, AdditionalFile] = field(default_factory=dict)
+    more: Mapping[str, CgroupFile] = field(default_factory=dict)
     source: RawLine = ""
 
 
@@ -142,7 +139,7 @@ def parse_snapshot(raw: Raw, prefix: str = "") -> NodeSnapshot:
     all_pods = parse_pod_list(raw["pods.json"], f"{prefix}pods.json", counts_as_written=OldRule.WRITTEN_RESTARTS in raw)
     records = parse_records(raw["cgroups.jsonl"], "pod-cgroups")
     records = add_sources(records, f"{prefix}cgroups.jsonl")
-    extra = _parse_extra_files(raw.get("files.txt", ""), f"{prefix}files.txt")
+    extra = parse_cgroup_files(raw.get("files.txt", ""), f"{prefix}files.txt")
     for level in filter_by_kind(records, "level"):
         level["more"] = extra.get(level["path"], {})
     inside = parse_inside(raw.get(INSIDE_FILE), prefix + INSIDE_FILE)
@@ -249,33 +246,6 @@ def _count_cpus(cpu_list: str) -> int:
         first, _, last = part.partition("-")
         cpus.update(range(int(first), int(last or first) + 1))
     return len(cpus)
-
-
-def _parse_extra_files(text: str, file: str) -> dict[str, dict[str, AdditionalFile]]:
-    """Return file contents by cgroup and name."""
-    lines: dict[tuple[str, str], list[Sourced]] = {}
-    for number, line in enumerate(text.splitlines(), start=1):
-        if match := EXTRA_FILE_LINE.match(line):
-            folder, name, content = match.groups()
-            key = (folder, name.replace(".", "_"))
-            lines.setdefault(key, []).append(Sourced(content, f"{file}:{number}"))
-    files: dict[str, dict[str, AdditionalFile]] = {}
-    for (folder, name), own_lines in lines.items():
-        files.setdefault(folder, {})[name] = _parse_extra_file(own_lines)
-    return files
-
-
-def _parse_extra_file(lines: Sequence[Sourced]) -> AdditionalFile:
-    """Return a mapping for a flat-keyed file such as ``cpu.stat``, and otherwise the last line."""
-    # A single line such as `max 100000` has no keys.
-    if len(lines) == 1:
-        return lines[0]
-    numbers = {}
-    for line in lines:
-        if match := KEYED_VALUE.match(str(line.value)):
-            key, number = match.groups()
-            numbers[key.replace(".", "_")] = Sourced(int(number), line.source)
-    return numbers or lines[-1]
 
 
 def _restore_periods(raw: Raw, period_us: int) -> Raw:

@@ -7,8 +7,8 @@ from functools import partial
 from lab.experiment.model import Experiment
 from lab.experiment.schema import to_tuple
 from lab.nodes.host import Command
+from lab.parsers.cgroup_files import CGROUPS
 from lab.parsers.node import (
-    CGROUPS,
     COMPARED,
     FILES,
     NodeSnapshot,

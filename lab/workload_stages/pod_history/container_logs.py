@@ -2,10 +2,12 @@
 
 import re
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from lab.core.partial_text import (
+    CUT,
     UNKNOWN_KEYS,
+    CompleteRecord,
     Part,
     TextReader,
     UnknownPart,
@@ -46,11 +48,12 @@ class PrintedValues:
     @classmethod
     def from_output(cls, output: str, reader: TextReader, source: RawLine, *, is_cut: bool) -> PrintedValues:
         """Read the stored output of a command. If its end is cut off, any name may have had a newer value there."""
-        printed = cls()
+        printed = cls(view=CompleteRecord())
         for line in output.split("\n"):
             printed.add(reader.read(line), source)
         if is_cut:
-            printed.view.update(dict.fromkeys([*printed.view, UNKNOWN_KEYS], _LATER_LINES))
+            printed.view.update(dict.fromkeys(printed.view, _LATER_LINES))
+            printed.view[UNKNOWN_KEYS] = replace(CUT, remedy=_LATER_LINES.remedy)
         return printed
 
     def add(self, line: str, source: RawLine, *, has_new_name: bool = False) -> None:

@@ -117,13 +117,14 @@ def test_the_last_line_with_a_name_gives_its_value():
 @pytest.mark.parametrize(
     ("stdout", "cause"),
     [
-        ("", "was not measured"),
-        ("other=1\n", "was not measured"),
+        ("", "steps.run.values has no rss; it has no keys"),
+        ("other=1\n", "steps.run.values has no rss; its keys are other"),
+        ("x" * MAX_OUTPUT_CHARS + "\nrss=9\n", "was not found, and the output was cut"),
         ("rss=1***[db/port]***\n", "hides key port of Secret db"),
         ("rss=1\nr***[db/user]***\n", "hides key user of Secret db"),
         ("rss=1\n" + "x" * MAX_OUTPUT_CHARS + "\nrss=9\n", "the output was cut"),
     ],
-    ids=["no output", "other name", "masked value", "masked newer line", "cut newer line"],
+    ids=["no output", "other name", "cut name", "masked value", "masked newer line", "cut newer line"],
 )
 def test_a_value_that_the_stored_output_does_not_decide_is_unknown(stdout, cause):
     result = evaluate("steps.run.values['rss'] < 5", stdout)

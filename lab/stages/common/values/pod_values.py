@@ -68,7 +68,12 @@ def _declare_file(file: str) -> Field[ObservedCgroup]:
 
 
 def _declare_additional_file(name: str) -> Field[ObservedCgroup]:
-    return Field(name, lambda cgroup: cgroup.more[name], rule=_choose_rule(name))
+    return Field(
+        name,
+        lambda cgroup: cgroup.more[name].content,
+        rule=_choose_rule(name),
+        view=lambda cgroup: cgroup.more[name].view(),
+    )
 
 
 def _choose_rule(file: str) -> Rule:
