@@ -51,9 +51,13 @@ def format_percent(fraction: float, decimals: int = 1, thresholds: Collection[fl
 
 
 def format_setting(number: float, unit: str) -> str:
-    """Format a request or a limit. It looks like a whole number only if it is one, and keeps every millicore."""
-    digits = 6 if unit.startswith("CPU") else 3
-    return f"{format_number(number, digits=digits, thresholds=[round(number)])} {unit}".rstrip()
+    """Format a request or a limit. It looks like a whole number only if it is one."""
+    return f"{format_number(number, digits=choose_digits(unit), thresholds=[round(number)])} {unit}".rstrip()
+
+
+def choose_digits(unit: str) -> int:
+    """Return the significant digits for a unit. A limit such as 1.125 CPUs keeps every millicore."""
+    return 6 if unit in ("CPU", "CPUs") else 3
 
 
 def count(number: float, noun: str) -> str:

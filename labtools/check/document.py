@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from lab.core.model import JSON, Cell
 from lab.report.changes.effects import Change
 from lab.report.changes.entries import ChangeEntry
-from lab.report.changes.quantities import format_points
+from lab.report.changes.quantities import format_sides
 from lab.report.changes.subjects import Subject
 from lab.report.changes.wording import choose_example, write_title
 from labtools.check.comparing import Comparison
@@ -58,7 +58,7 @@ def describe_entry(entry: ChangeEntry, before: Cell | None, now: Cell) -> JSON:
 
 def _describe_change(change: Change, *, has_before: bool) -> JSON:
     keys, _ = change.find_sent()
-    old, new = (format_points(points, change.quantity.unit) for points in (change.a, change.b))
+    old, new = format_sides(change.a, change.b, change.quantity.unit)
     return {
         **describe_subject(change.owner),
         "field_line": change.owner.find_line(keys),

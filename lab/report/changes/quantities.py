@@ -4,12 +4,13 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 from statistics import median
 
+from lab.core.formatting import MIB, choose_digits, format_number
 from lab.core.model import JSON
-from lab.report.analysis import format_value
 from lab.report.changes.sides import Description
 from lab.report.changes.subjects import NODE, Subject
 from lab.report.published import Key, Point, parse_point
 from lab.responses.differences import CLASS_SUBJECT, Difference, Direction, Impact
+from lab.rules.cgroups import counts_bytes
 from lab.stages.common.values.declarations import EXACT, SETTING, Rule
 
 REFUSED = "refused"
@@ -194,14 +195,38 @@ def get_numbers(points: Sequence[Point]) -> list[float]:
     return numbers if len(numbers) == len(points) else []
 
 
-def format_points(points: Sequence[Point], unit: str) -> str:
+def format_sides(a: Sequence[Point], b: Sequence[Point], unit: str, subject: str = "") -> tuple[str, str]:
+    """Format the points of both sides, with enough decimals to tell their medians apart.
+
+    ``subject`` is the name of the quantity, such as ``memory_stat file (pod)``. Bytes appear in MiB.
+    """
+    label, _, _ = subject.partition(" (")
+    if not unit and counts_bytes(label.split()):
+        a, b, unit = list(map(_to_mib, a)), list(map(_to_mib, b)), "MiB"
+    medians = {median(numbers) for numbers in map(get_numbers, (a, b)) if numbers}
+    between = [sum(medians) / 2] if len(medians) == 2 else []
+    return _format_points(a, unit, between), _format_points(b, unit, between)
+
+
+def _to_mib(size: Point) -> Point:
+    return size if isinstance(size, str) and not size.isdecimal() else float(size) / MIB
+
+
+def _format_points(points: Sequence[Point], unit: str, thresholds: Sequence[float]) -> str:
     """Format a single value, distinct strings, or the median and range."""
+
+    def write(point: Point) -> str:
+        if isinstance(point, str):
+            return point
+        return format_number(point, digits=choose_digits(unit), thresholds=thresholds)
+
     numbers = get_numbers(points)
     if len(set(points)) == 1 or not numbers:
-        text = ", ".join(format_value(point) for point in dict.fromkeys(points))
+        text = ", ".join(map(write, dict.fromkeys(points)))
     else:
-        text = f"{format_value(min(numbers))} to {format_value(max(numbers))}"
+        ends = dict.fromkeys([write(min(numbers)), write(max(numbers))])
+        text = " to ".join(ends)
         # Two points may be a published range, which has no known median.
-        if len(numbers) > 2:
-            text = f"{format_value(median(numbers))} ({text})"
+        if len(numbers) > 2 and len(ends) > 1:
+            text = f"{write(median(numbers))} ({text})"
     return f"{text} {unit}" if unit and numbers else text

@@ -8,7 +8,7 @@ from typing import Any
 from lab.manifest.workloads import get_mapping
 from lab.report.changes.effects import Change, Effect
 from lab.report.changes.entries import ChangeEntry, read_numbers
-from lab.report.changes.quantities import format_points
+from lab.report.changes.quantities import format_sides
 from lab.responses.differences import OUTCOME
 from lab.responses.paths import ABSENT, MISSING, Member, follow, format_json, format_steps
 
@@ -70,8 +70,7 @@ def write_title(entry: ChangeEntry, example: Change) -> str:
 
 
 def _format_sides(change: Change) -> tuple[str, str]:
-    unit = change.quantity.unit
-    return format_points(change.a, unit), format_points(change.b, unit)
+    return format_sides(change.a, change.b, change.quantity.unit, change.quantity.subject)
 
 
 def _format_range(entry: ChangeEntry, side: int) -> str:
@@ -88,7 +87,8 @@ def _format_median(change: Change, side: int) -> str:
     number = read_numbers(change)[side]
     if len(set(points)) == 1 or number is None or change.quantity.answer:
         return _format_sides(change)[side]
-    return format_points([number], change.quantity.unit)
+    text, _ = format_sides([number], [], change.quantity.unit, change.quantity.subject)
+    return text
 
 
 def _abbreviate(old: str, new: str) -> tuple[str, str]:
@@ -118,7 +118,7 @@ def format_whole(change: Change) -> str:
     """Return the quantity that a change is a part of, with its step and the whole of both values."""
     quantity = change.quantity
     _, _, name = quantity.key
-    old, new = (format_points(points, quantity.unit) for points in (quantity.a, quantity.b))
+    old, new = format_sides(quantity.a, quantity.b, quantity.unit, quantity.subject)
     return f"{name}: {old} {ARROW} {new}"
 
 

@@ -10,7 +10,7 @@ from lab.core.texts import printable
 from lab.report.changes import shared_cores
 from lab.report.changes.entries import ChangeEntry, list_entries
 from lab.report.changes.layout import Layout, Line, format_markdown, lay_out, summarize
-from lab.report.changes.quantities import SLIGHT, Quantity, format_points
+from lab.report.changes.quantities import SLIGHT, Quantity, format_sides
 from lab.report.changes.sides import Side
 from lab.report.changes.wording import ARROW, join_names
 from lab.report.diff.compare import Diff, EffectPair
@@ -146,7 +146,7 @@ def _describe_slowed(diff: Diff, is_brief: bool, *, has_commands: bool) -> Itera
 def _format_time(diff: Diff, row: Quantity) -> str:
     stage, pod, quantity = row.key
     place = ", ".join(filter(None, [stage, *row.versions]))
-    values = f"{format_points(row.a, row.unit)} {ARROW} {format_points(row.b, row.unit)}"
+    values = f" {ARROW} ".join(format_sides(row.a, row.b, row.unit))
     text = f"{pod or 'the node'} ({place}), {quantity}: {values}"
     return f"{text} {REFERENCE}" if diff.is_filler(row.reference) else text
 

@@ -4,6 +4,7 @@ import textwrap
 from collections.abc import Sequence
 from typing import Any
 
+from lab.core.formatting import format_percent
 from lab.stages.common.values.tables import Columns, Labels, label_pods
 from lab.stages.cpu.observation import Shares, compute_ratio, group_cores, read_request
 
@@ -75,4 +76,4 @@ def _draw_cell(axes: Any, y: int, shares: Shares, pods: Labels, *, has_legend: b
         axes.plot(cores, [y] * len(cores), linestyle="none", label=label, color=f"C{index}", marker=marker)
     ratio = compute_ratio(shares)
     if ratio is not None and len(received) > 1:
-        axes.annotate(f"{ratio:.1%}", (1.02, y), xycoords=("axes fraction", "data"), va="center")
+        axes.annotate(format_percent(ratio), (1.02, y), xycoords=("axes fraction", "data"), va="center")

@@ -15,7 +15,7 @@ from lab.parsers.pods import parse_lab_pods
 from lab.parsers.starvation import PROVIDER
 from lab.rules.defaults import parse_resource_list, read_pod
 from lab.rules.pods import compute_pod_request
-from lab.stages.common.values.tables import format_range
+from lab.stages.common.values.tables import PERCENTAGE, format_range
 from lab.stages.cpu.window import WindowUsage, parse_window
 
 NEIGHBOURS_FILE = "neighbours.json"
@@ -208,7 +208,7 @@ def group_steal(shares: Shares) -> dict[str, list[float]]:
 
 def describe_pod_steal(shares: Shares) -> str:
     """Return a clause such as ``CPU steal time was 1.0%-2.5% for pod a and 3.0% for pod b``."""
-    parts = [f"{format_range(steal, '{:.1%}')} for pod {name}" for name, steal in group_steal(shares).items()]
+    parts = [f"{format_range(steal, PERCENTAGE)} for pod {name}" for name, steal in group_steal(shares).items()]
     return f"CPU steal time was {' and '.join(parts)}"
 
 

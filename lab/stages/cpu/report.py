@@ -4,14 +4,19 @@ import statistics
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
-from lab.core.formatting import count
+from lab.core.formatting import count, format_number
 from lab.rules import cgroups
 from lab.stages.common.other_work.contention import summarize_load
 from lab.stages.common.values.tables import (
+    HUNDREDTHS,
+    PERCENTAGE,
+    THOUSANDTHS,
     UNKNOWN,
+    WHOLE,
     Entry,
     Labels,
     Measurement,
+    Notation,
     Table,
     TableSubject,
     Tone,
@@ -72,9 +77,9 @@ def _compare_with_requests(shares: Shares, labels: Labels) -> Table:
     for name, cores in group_cores(shares).items():
         row = (labels.get(name, name),)
         request = read_request(shares, name)
-        received = _measure_share(statistics.median(cores), "{:.3f}", "cores") if has_result else None
+        received = _measure_share(statistics.median(cores), THOUSANDTHS, "cores") if has_result else None
         entries += [
-            Entry(row, format_range([request], "{:.2f} cores"), "Requested"),
+            Entry(row, _format_request(request), "Requested"),
             Entry(row, _format_prediction(shares, name, " cores"), "Predicted", is_default=not has_predictions),
             Entry.from_measurement(row, received, "Received", _choose_tone(shares, name), _name_cores(name)),
         ]
@@ -83,7 +88,7 @@ def _compare_with_requests(shares: Shares, labels: Labels) -> Table:
         position = "second" if len(shares.compare) == 2 else "last"
         row = (f"{position} pod relative to the first",)
         ratio = compute_ratio(shares)
-        relative = None if ratio is None else _measure_share(ratio, "{:.1%}")
+        relative = None if ratio is None else _measure_share(ratio, PERCENTAGE)
         entries += [
             Entry(row, "", "Requested"),
             Entry(row, "", "Predicted", is_default=True),
@@ -97,20 +102,24 @@ def _format_prediction(shares: Shares, pod: str, unit: str = "") -> str:
     if has_limited_neighbour(shares):
         return "none"
     prediction = predict(shares, pod)
-    return f"{prediction.cores:.3f}{unit}" if prediction else UNKNOWN
+    return f"{format_number(prediction.cores, decimals=3)}{unit}" if prediction else UNKNOWN
+
+
+def _format_request(cores: float | None) -> str:
+    return UNKNOWN if cores is None else f"{format_number(cores, decimals=2)} cores"
 
 
 def _name_cores(pod: str) -> TableSubject:
-    return TableSubject(pod, "CPU received", "{:.3f}")
+    return TableSubject(pod, "CPU received", THOUSANDTHS)
 
 
 def _name_ratio(pod: str) -> TableSubject:
-    return TableSubject(pod, "CPU against the first pod", "{:.1%}")
+    return TableSubject(pod, "CPU against the first pod", PERCENTAGE)
 
 
-def _measure_share(value: float, template: str, unit: str = "") -> Measurement:
+def _measure_share(value: float, notation: Notation, unit: str = "") -> Measurement:
     tolerance = max(LEAST_NOISE, value * RELATIVE_NOISE)
-    return Measurement(value=value, tolerance=tolerance, template=template, unit=unit)
+    return Measurement(value=value, tolerance=tolerance, notation=notation, unit=unit)
 
 
 def _choose_tone(shares: Shares, pod: str) -> Tone:
@@ -148,7 +157,7 @@ def _format_slice_weight(usages: Sequence[WindowUsage], qos: str | None) -> str:
 def _format_weight(usages: Sequence[WindowUsage], cgroup: str) -> str:
     texts = [usage.weights.get(cgroup) for usage in usages]
     weights = [float(text) for text in texts if text is not None]
-    return format_range(weights, "{:.0f}")
+    return format_range(weights, WHOLE)
 
 
 def _list_exact_shares(shares: Shares, labels: Labels) -> Table:
@@ -157,12 +166,12 @@ def _list_exact_shares(shares: Shares, labels: Labels) -> Table:
         median = statistics.median(cores) if cores else None
         label = labels.get(name, name)
         entries += [
-            Entry((label, "cores received, median"), format_range([median], "{:.3f}"), subject=_name_cores(name)),
-            Entry((label, "cores received, range"), format_range(cores, "{:.3f}")),
+            Entry((label, "cores received, median"), format_range([median], THOUSANDTHS), subject=_name_cores(name)),
+            Entry((label, "cores received, range"), format_range(cores, THOUSANDTHS)),
             Entry((label, "cores predicted"), _format_prediction(shares, name)),
         ]
         if name == shares.compare[-1] and len(shares.compare) > 1:
-            ratio = format_range([compute_ratio(shares)], "{:.1%}")
+            ratio = format_range([compute_ratio(shares)], PERCENTAGE)
             entries.append(Entry((label, "relative to the first pod"), ratio, subject=_name_ratio(name)))
     return Table(("Pod", "CPU"), entries, "details")
 
@@ -177,8 +186,8 @@ def _summarize_windows(shares: Shares) -> dict[str, str]:
         "order of the pods": f"random, seed {shares.seed}" if shares.order == "random" else shares.order,
         "neighbour (cores)": _format_cores(usages, ["neighbour-pod"]),
         "node: system and user slices (cores)": _format_cores(usages, ["system", "user"]),
-        "node: all load outside the pods (cores)": format_range(outside_pods, "{:.2f}"),
-        "node: CPU steal time": format_range(stolen, "{:.1%}"),
+        "node: all load outside the pods (cores)": format_range(outside_pods, HUNDREDTHS),
+        "node: CPU steal time": format_range(stolen, PERCENTAGE),
         **summarize_load(loads),
     }
 
@@ -191,7 +200,7 @@ def _format_cores(usages: Sequence[WindowUsage], names: Sequence[str]) -> str:
         known = [cores for cores in readings if cores is not None]
         if known:
             totals.append(sum(known))
-    return format_range(totals, "{:.2f}")
+    return format_range(totals, HUNDREDTHS)
 
 
 def notes(shares: Shares, labels: Labels) -> list[str]:
@@ -218,7 +227,8 @@ def _describe_idle(shares: Shares) -> str:
     busy = [window.usage.busy for window in select_valid(shares) if window and window.usage.demand.neighbour]
     if min(busy, default=1.0) >= MIN_BUSY:
         return ""
-    return f"the loads kept the node's CPUs only {format_range(busy, '{:.0%}')} busy, so the pods may not have competed"
+    share = format_range(busy, Notation(is_percentage=True))
+    return f"the loads kept the node's CPUs only {share} busy, so the pods may not have competed"
 
 
 def _describe_invalid(shares: Shares) -> str:

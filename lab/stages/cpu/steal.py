@@ -9,7 +9,7 @@ from dataclasses import replace
 
 from lab.nodes import find_provider
 from lab.stages.common.contract import Disturbance
-from lab.stages.common.values.tables import format_range
+from lab.stages.common.values.tables import PERCENTAGE, format_range
 from lab.stages.cpu.observation import Shares, Window, describe_pod_steal, group_steal, is_complete
 from lab.stages.cpu.window import MAX_STEAL_DIFFERENCE, compute_steal_difference
 
@@ -83,5 +83,5 @@ def write_note(shares: Shares) -> str:
     fractions = [fraction for pod_fractions in by_pod for fraction in pod_fractions]
     if max(fractions, default=0.0) < NOTABLE_STEAL:
         return ""
-    steal = format_range(fractions, "{:.1%}")
+    steal = format_range(fractions, PERCENTAGE)
     return f"CPU steal time was {steal}, so the pods may have received that much less than on an idle machine"

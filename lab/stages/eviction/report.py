@@ -4,15 +4,18 @@ import dataclasses
 import statistics
 from collections.abc import Sequence
 
-from lab.core.formatting import MIB, format_mib
+from lab.core.formatting import MIB, format_setting
 from lab.rules import ranking
 from lab.rules.cgroups import BEST_EFFORT
 from lab.rules.ranking import RankedPod
 from lab.stages.common.values.tables import (
+    TENTHS,
     UNKNOWN,
+    WHOLE,
     Entry,
     Labels,
     Measurement,
+    Notation,
     Table,
     TableSubject,
     format_known,
@@ -87,13 +90,15 @@ def _describe_pod(row: tuple[str], name: str, pod: RankedPod | None) -> list[Ent
     if pod is None:
         titles = ("QoS class", "Memory request", "Memory usage", "Usage minus request")
         return [Entry(row, UNKNOWN, title) for title in titles]
-    usage = Measurement(value=pod.usage_bytes / MIB, tolerance=USAGE_NOISE_MIB, template="{:.0f}", unit="MiB")
-    excess = dataclasses.replace(usage, value=round(pod.above_request_bytes / MIB), template="{:+.0f}")
+    usage = Measurement(value=pod.usage_bytes / MIB, tolerance=USAGE_NOISE_MIB, notation=WHOLE, unit="MiB")
+    excess = dataclasses.replace(
+        usage, value=round(pod.above_request_bytes / MIB), notation=Notation(decimals=0, has_sign=True)
+    )
     has_wrong_class = pod.qos == BEST_EFFORT and pod.memory_request_bytes > 0
     return [
         Entry(row, pod.qos, "QoS class", "bad-if-changed" if has_wrong_class else ""),
         Entry(row, str(pod.priority), "Priority", is_default=pod.priority == 0),
-        Entry(row, format_mib(pod.memory_request_bytes), "Memory request"),
+        Entry(row, format_setting(pod.memory_request_bytes / MIB, "MiB"), "Memory request"),
         Entry.from_measurement(row, usage, "Memory usage", subject=TableSubject(name, "working set")),
         Entry.from_measurement(row, excess, "Usage minus request"),
     ]
@@ -127,7 +132,7 @@ def _list_predictions(evictions: Evictions, pods: Sequence[RankedPod], labels: L
             predicted = SPARED
             if not _is_spared(evictions, short):
                 allowed = ranking.list_positions(short, model.rank(pods))
-                predicted = format_range(allowed, "{}")
+                predicted = format_range(allowed, WHOLE)
             entries.append(Entry(row, predicted, f"Predicted by {model.title}"))
     return Table(("Pod",), entries, "details", caption="The measured position, and what each ranking model predicts")
 
@@ -155,9 +160,9 @@ def _list_times(repetitions: Sequence[Repetition]) -> Table:
         gaps_s += entry.gaps_s
     reclaim = format_range([entry.first_reclaim_s for entry in repetitions])
     end = format_range([eviction.after_s for eviction in last])
-    available = format_range([eviction.available_mib for eviction in first], "{:.0f}")
-    reclaim_subject = TableSubject("", "first reclaim after", "{:.1f}")
-    end_subject = TableSubject(last[0].pod, "evicted after", "{:.1f}") if last else None
+    available = format_range([eviction.available_mib for eviction in first], WHOLE)
+    reclaim_subject = TableSubject("", "first reclaim after", TENTHS)
+    end_subject = TableSubject(last[0].pod, "evicted after", TENTHS) if last else None
     available_subject = TableSubject(first[0].pod, "available when evicted") if first else None
     entries = [
         Entry(("first reclaim (s after the hog started)",), reclaim, subject=reclaim_subject, is_time=True),
@@ -185,7 +190,7 @@ def _summarize_repetitions(entries: Sequence[Repetition]) -> dict[str, str]:
     return {
         "kills that timed out, dated by their cleanup": format_known(slow_kills if has_decided else None),
         "MemAvailable after the first eviction, median (MiB)": format_range(
-            [entry.held_mib for entry in entries], "{:.0f}"
+            [entry.held_mib for entry in entries], WHOLE
         ),
         "critical pods ranked": ", ".join(sorted(ranked)) or no_pods,
         "critical pods spared": ", ".join(sorted(spared)) or no_pods,

@@ -6,8 +6,7 @@ from lab.parsers.node import FILES
 from lab.rules.cgroups import CPU_MAX, MEMORY_MAX, WEIGHT
 from lab.stages.common.values.declarations import EXACT, SETTING, Field, Value
 from lab.stages.common.values.pod_values import name_file
-from lab.stages.common.values.tables import Entry, Labels, Shown
-from lab.stages.kernel import format_with_unit
+from lab.stages.common.values.tables import Entry, Labels, Shown, format_measured
 from lab.workload_stages.steps.observation import StepResults
 from lab.workload_stages.steps.values import RECORD
 
@@ -39,7 +38,7 @@ def list_value_entries(results: StepResults, labels: Labels, claimed: Set[str]) 
         matters = _does_matter([value for _, value in points], names)
         previous = None
         for step, value in points:
-            text = format_with_unit(value.value, value.unit)
+            text = format_measured(value)
             is_news = text != previous and (value.value is not None or bool(value.table_order))
             row = (step, labels.get(pod, pod) or NODE_LABEL, quantity)
             shows = Shown(pod, (value.name,), step)

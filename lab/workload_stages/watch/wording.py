@@ -3,7 +3,7 @@
 import itertools
 from typing import assert_never
 
-from lab.core.formatting import count
+from lab.core.formatting import count, format_number, format_setting
 from lab.rules.expected import INIT, REGULAR_CONTAINER
 from lab.workload_stages.pod_history.timeline import Kind, Limit
 from lab.workload_stages.watch.expectations import Expectations
@@ -22,8 +22,8 @@ def format_memory(usage: Usage) -> str:
     """Return a text such as ``255.8 of 256 MiB``."""
     if usage.peak_mib is None:
         return "not measured"
-    limit = f" of {usage.limit_mib:g}" if usage.limit_mib else ""
-    text = f"{usage.peak_mib:g}{limit} MiB"
+    peak = format_number(usage.peak_mib, thresholds=[usage.limit_mib] if usage.limit_mib else [])
+    text = f"{peak} of {format_setting(usage.limit_mib, 'MiB')}" if usage.limit_mib else f"{peak} MiB"
     return text if usage.is_exact else f"at least {text}"
 
 

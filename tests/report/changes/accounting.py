@@ -4,7 +4,7 @@ from lab.core.texts import printable
 from lab.report.changes.effects import Effect
 from lab.report.changes.entries import list_entries, read_numbers
 from lab.report.changes.layout import Layout, lay_out
-from lab.report.changes.quantities import format_points
+from lab.report.changes.quantities import format_sides
 from lab.responses.differences import Direction
 
 
@@ -18,7 +18,7 @@ def check_full_list(rows, lines):
             details.add(line.text)
     anywhere = set().union(*by_pod.values())
     for row in rows:
-        old, new = (format_points(row[side], row["unit"]) for side in "ab")
+        old, new = format_sides(row["a"], row["b"], row["unit"])
         expected = printable(f"{row['quantity']}: {old} → {new}")
         assert expected in (by_pod[row["pod"]] if row["pod"] else anywhere)
 

@@ -97,7 +97,7 @@ def test_a_whole_small_list():
     [
         ([(0, 1), (1, 0)], ["value: 0 → 1", "value: 1 → 0"]),
         ([(1000, 993), (1000, -997)], ["value: 1000 → between -997 and 993"]),
-        ([(2.54, 2.08), (11.98, 2.18)], ["value falls, at most 11.98 → 2.18"]),
+        ([(2.54, 2.08), (11.98, 2.18)], ["value falls, at most 12 → 2.18"]),
         ([("max", 64), ("max", 128), (64, "max")], ["value: max → between 64 and 128", "value: 64 → max"]),
         ([("a", "b"), ("a", "c")], ["value: a → b", "value: a → c"]),
     ],

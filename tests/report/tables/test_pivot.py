@@ -5,7 +5,7 @@ import pytest
 from lab.core.model import Cell, Gate
 from lab.report.tables.pivot import merge_tables
 from lab.report.versions import name_cells
-from lab.stages.common.values.tables import UNKNOWN, Entry, Measurement, Table
+from lab.stages.common.values.tables import UNKNOWN, Entry, Measurement, Notation, Table
 
 ROW = ("web",)
 
@@ -23,7 +23,7 @@ def merge(*entries, **options):
 
 
 def measure(value):
-    measurement = None if value is None else Measurement(value=value, tolerance=5, template="{:g}", unit="MiB")
+    measurement = None if value is None else Measurement(value=value, tolerance=5, notation=Notation(), unit="MiB")
     return Entry.from_measurement(ROW, measurement, "")
 
 

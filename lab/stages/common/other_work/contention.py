@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from lab.parsers.cpu_times import subtract_cpu_times
-from lab.stages.common.values.tables import format_range
+from lab.stages.common.values.tables import HUNDREDTHS, format_range
 
 MAX_OTHER_WORK = 0.1
 """How many CPU cores all programs except the node and its control plane may use during a timing measurement."""
@@ -152,7 +152,7 @@ def summarize_load(loads: Sequence[MachineLoad]) -> dict[str, str]:
         "other processes": others,
         "CPU steal time": [load.stolen_cores for load in loads],
     }
-    return {f"host: {name} (cores)": format_range(cores, "{:.2f}") for name, cores in samples.items()}
+    return {f"host: {name} (cores)": format_range(cores, HUNDREDTHS) for name, cores in samples.items()}
 
 
 def _sum_plane_cores(load: MachineLoad) -> float:

@@ -5,7 +5,10 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Literal
 
+from lab.core.formatting import MIB, format_number, format_percent, format_setting
 from lab.core.reads import Read
+from lab.rules.cgroups import counts_bytes
+from lab.stages.common.values.declarations import Scalar, Value
 
 Labels = Mapping[str, str]
 """The label that reports show for each pod, by pod name. Reports list the pods in the order of this mapping."""
@@ -31,6 +34,33 @@ _UNIT = re.compile(r"(?<=\d) (CPU|MiB|cores)$")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class Notation:
+    """How a quantity is written. The article's quantities keep its ``decimals``, so that the two can be compared."""
+
+    decimals: int | None = None
+    is_percentage: bool = False
+    has_sign: bool = False
+
+    def format(self, values: Sequence[float], separator: str = " to ") -> str:
+        """Return the range of the values, such as ``1.5 to 2.0``, or one number if both ends look the same."""
+        ends = [self._format_end(min(values)), self._format_end(max(values))]
+        return separator.join(dict.fromkeys(ends))
+
+    def _format_end(self, value: float) -> str:
+        if self.is_percentage:
+            return format_percent(value, self.decimals or 0)
+        text = format_number(value, decimals=self.decimals)
+        return f"+{text}" if self.has_sign and not text.startswith("-") else text
+
+
+WHOLE = Notation(decimals=0)
+TENTHS = Notation(decimals=1)
+HUNDREDTHS = Notation(decimals=2)
+THOUSANDTHS = Notation(decimals=3)
+PERCENTAGE = Notation(decimals=1, is_percentage=True)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Measurement:
     """A measured number that varies between runs, such as the CPU that a pod receives.
 
@@ -40,13 +70,12 @@ class Measurement:
 
     value: float
     tolerance: float
-    template: str
+    notation: Notation
     unit: str = ""
 
     def format(self, values: Sequence[float]) -> str:
         """Format the range of several values of this quantity, such as ``0.06 to 0.08 cores``."""
-        text = _join_ends(values, self.template, " to ")
-        return f"{text} {self.unit}".strip()
+        return f"{self.notation.format(values)} {self.unit}".strip()
 
 
 @dataclass(frozen=True, slots=True)
@@ -54,12 +83,12 @@ class TableSubject:
     """Names a measured value, so that a report can print the article's published number beside it.
 
     ``quantity`` is the name of what was measured, such as ``CPU received``. ``pod`` is empty for a value of the node.
-    ``template`` is the format string for the article's number.
+    ``notation`` is that of the article's number.
     """
 
     pod: str
     quantity: str
-    template: str = "{:g}"
+    notation: Notation = Notation()
 
 
 @dataclass(frozen=True, slots=True)
@@ -128,7 +157,7 @@ class Entry:
         texts = [point for point in self.published if isinstance(point, str)]
         numbers = [point for point in self.published if not isinstance(point, str)]
         if numbers and self.subject:
-            texts.append(_join_ends(numbers, self.subject.template, " to "))
+            texts.append(self.subject.notation.format(numbers))
         return " or ".join(dict.fromkeys(texts))
 
     def format_difference(self) -> str:
@@ -192,25 +221,32 @@ def format_known(value: object) -> str:
     """Return a value as text for a table, or ``unknown`` if it is None."""
     if value is None:
         return UNKNOWN
-    if isinstance(value, float):
-        return f"{value:g}"
+    if isinstance(value, int | float) and not isinstance(value, bool):
+        return format_number(value)
     return str(value)
 
 
-def format_range(samples: Sequence[float | None], template: str = "{:.1f}") -> str:
-    """Return the range of the samples that are not None, such as ``1.5-2.0``, or ``unknown`` if there are none.
+def convert_bytes(value: Scalar, unit: str, label: str) -> tuple[Scalar, str]:
+    """Return a value and its unit, in MiB if its label, such as ``memory_stat file``, names bytes in a cgroup file."""
+    if not unit and str(value).isdecimal() and counts_bytes(label.split()):
+        return int(str(value)) / MIB, "MiB"
+    return value, unit
 
-    If both ends look the same, only one number is returned.
-    """
+
+def format_with_unit(value: Scalar, unit: str, *, is_setting: bool) -> str:
+    """Format a value and its unit for a table, such as ``256 MiB``. None becomes ``unknown``."""
+    unit = unit.replace("CPUs", "CPU")
+    if is_setting and isinstance(value, float):
+        return format_setting(value, unit)
+    return f"{format_known(value)} {unit}" if unit and value is not None else format_known(value)
+
+
+def format_measured(value: Value) -> str:
+    """Format a declared value for a table, with bytes in MiB."""
+    return format_with_unit(*convert_bytes(value.value, value.unit, value.label), is_setting=value.rule.is_setting)
+
+
+def format_range(samples: Sequence[float | None], notation: Notation = TENTHS) -> str:
+    """Return the range of the samples that are not None, such as ``1.5-2.0``, or ``unknown`` if there are none."""
     known = [value for value in samples if value is not None]
-    if not known:
-        return UNKNOWN
-    return _join_ends(known, template, "-")
-
-
-def _join_ends(values: Sequence[float], template: str, separator: str) -> str:
-    lowest = template.format(min(values))
-    highest = template.format(max(values))
-    if lowest == highest:
-        return lowest
-    return f"{lowest}{separator}{highest}"
+    return notation.format(known, "-") if known else UNKNOWN
