@@ -4,6 +4,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from typing import Any
 
+from lab.core.blame import Blame
 from lab.core.partial_text import PartialList, UnknownPart, find_unknown_part, get_visible_start
 from lab.parsers.starvation import to_unknown_part
 from lab.rules.messages import REJECTED
@@ -48,7 +49,9 @@ from lab.workload_stages.steps.pod_events import NAMES, PodEvents
 from lab.workload_stages.steps.pod_status import OUTDATED_PHASE, POD_STATUS, describe_type, view_status
 
 SHUTDOWN = Rule(is_sampled=True, noise=5.0)
-WATCH_GAP = UnknownPart("may lack a pod, because the watch of the API server had a gap", "measure again")
+WATCH_GAP = UnknownPart(
+    "may lack a pod, because the watch of the API server had a gap", "measure again", blame=Blame.CONNECTION
+)
 CONTAINER_TITLE = locate_by_title("container {}")
 
 
