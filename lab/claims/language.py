@@ -150,6 +150,7 @@ def judge(claim: Claim, cell: Cell, view: Mapping[str, Any] | None, problem: str
     """
     reads: list[Read] = []
     measured = ""
+    blame = None
     if view is None:
         verdict = Verdict.UNKNOWN
         reason = problem or "there is no record to judge"
@@ -157,13 +158,21 @@ def judge(claim: Claim, cell: Cell, view: Mapping[str, Any] | None, problem: str
         predicted = evaluate_condition(claim.predict, cell, view)
         falsified = evaluate_condition(claim.falsify, cell, view)
         verdict, reason = _decide_verdict(claim, predicted, falsified, problem)
+        if verdict is Verdict.UNKNOWN:
+            blame = (falsified if falsified.value is None else predicted).blame
         reads = falsified.trace.list_reads()
         measured = (falsified if verdict is Verdict.FALSIFIED else predicted).format_reads()
         if verdict is not Verdict.FALSIFIED:
             reads += predicted.trace.list_reads()
     distinct = tuple(dict.fromkeys(reads))
     return Judgement(
-        claim=claim.id, verdict=verdict, reason=reason, claim_digest=claim.digest, reads=distinct, measured=measured
+        claim=claim.id,
+        verdict=verdict,
+        reason=reason,
+        claim_digest=claim.digest,
+        reads=distinct,
+        measured=measured,
+        blame=blame,
     )
 
 

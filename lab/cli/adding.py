@@ -108,14 +108,18 @@ def _choose_own(attempts: Sequence[Attempt], experiment: Experiment) -> list[Att
 
 
 def _report_replacements(known: Sequence[Attempt], new: Sequence[Attempt], experiment: Experiment) -> None:
-    before = _choose_own(known, experiment)
-    shown = {attempt.measurement for attempt in _choose_own([*known, *new], experiment)}
-    if replaced := sum(attempt.measurement not in shown for attempt in before):
+    before = _list_pooled(known, experiment)
+    after = {attempt.measurement for attempt in _list_pooled([*known, *new], experiment)}
+    if replaced := sum(attempt.measurement not in after for attempt in before):
         console.note(f"--add: {count(replaced, 'attempt')} of yours replaced by a newer one.")
-    keys = {get_choice_key(attempt) for attempt in before if attempt.measurement in shown}
+    keys = {get_choice_key(attempt) for attempt in before if attempt.measurement in after}
     valid = [attempt for attempt in new if attempt.is_counted and not attempt.is_reference]
-    if older := sum(get_choice_key(attempt) in keys for attempt in valid):
-        console.note(f"--add: {count(older, 'added attempt')} older than yours or with other flags, and in no table.")
+    if older := sum(get_choice_key(attempt) in keys and attempt.measurement not in after for attempt in valid):
+        console.note(f"--add: {count(older, 'added attempt')} with other inputs or nodes than yours, and in no table.")
+
+
+def _list_pooled(attempts: Sequence[Attempt], experiment: Experiment) -> list[Attempt]:
+    return build_grid([attempt for attempt in attempts if not attempt.is_reference], experiment).pooled
 
 
 def _report_contrast(known: Sequence[Attempt], stored: Sequence[Attempt], reader: Reader) -> None:

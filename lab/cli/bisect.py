@@ -11,13 +11,16 @@ from lab.cli.options.results import ResultsOption
 from lab.cli.options.run import MAX_COST_HELP, Flags
 from lab.cli.run.planning import describe_cost, describe_rental, make_plan
 from lab.cli.setup import open_releases
+from lab.core.markdown import strip_markup
 from lab.core.model import EXIT_OK, Cell, NodeError, UsageError, Verdict
 from lab.terminal import console
 lazy from lab.claims import history
 lazy from lab.claims.language import Claim, applies
+lazy from lab.cli import closing
 lazy from lab.cli.reader import Reader
 lazy from lab.cli.run.report import update_summary
 lazy from lab.experiment.loading import find_experiment
+lazy from lab.report.attempts import format_share, list_deciding, name_folders
 lazy from lab.report.versions import REFERENCE
 lazy from lab.results.contrast import contrast, get_software
 lazy from lab.results.reading import Reading
@@ -150,12 +153,15 @@ class _Judge:
         if code := run_plan(step, self._lab, on_kept=console.show_line):
             console.print_error(f"the search stopped at {cell.label}; see above")
             raise typer.Exit(code)
-        [reading] = read_results(step, self._lab, reused)
+        [newest] = read_results(step, self._lab, reused)
+        reading = self._lab.pool_with_others(newest)
         judgement = next(judgement for judgement in reading.judgements if judgement.claim == self._claim.id)
         self._require_comparable(reading)
         self._judged[cell] = reading
         name = f"{cell.label} {REFERENCE}" if reading.is_reference else cell.label
-        console.say(f"{name}: {judgement.verdict.value}")
+        console.say(f"{name}: {judgement.verdict.value}{format_share(reading, judgement.claim)}")
+        if len(reading.members) > 1 and (deciding := list_deciding(reading, judgement.claim)):
+            console.say(strip_markup(f"  in {name_folders(deciding, closing.locate)}"))
         for doubt in filter(None, [judgement.stand_in, judgement.warning]):
             console.warn(doubt)
         return judgement.verdict

@@ -1,17 +1,20 @@
 """The answer and the table with which `lab run` and `lab summary` end."""
 
 from collections.abc import Sequence
+from pathlib import Path
 
 from lab.core.markdown import strip_markup
 from lab.report.analysis import Analysis
 from lab.report.article import reproduction
 from lab.report.article_claims import describe_other_pods
+from lab.report.attempts import describe_folders, describe_left_out
 from lab.report.ending.effects import build_effects_tables
 from lab.report.ending.news import News
 from lab.report.ending.tables import build_verdicts_table
 from lab.report.kinds import describe_further_kinds
 from lab.report.opening import format_opening
 from lab.report.versions import explain_gates
+from lab.results.reading import Reading
 from lab.terminal import console
 
 
@@ -43,6 +46,19 @@ def show_answer(analysis: Analysis, news: News, *, with_held: bool, with_values:
         console.show(f"Not as written: {text}.")
     for text in analysis.list_failed_stages():
         console.show(f"The stage {text}")
+    for text in describe_attempts(analysis.group.current_attempts):
+        console.show(text)
+
+
+def describe_attempts(results: Sequence[Reading]) -> list[str]:
+    """Return the lines about the attempts that are left out, and about those that keep a claim from passing."""
+    return [strip_markup(text) for text in (*describe_left_out(results), *describe_folders(results, locate))]
+
+
+def locate(attempt: Reading) -> str:
+    """Return an attempt's folder as the user can type it."""
+    here = Path.cwd()
+    return str(attempt.path.relative_to(here) if attempt.path.is_relative_to(here) else attempt.path)
 
 
 def show_stored(analyses: Sequence[Analysis], *, with_held: bool) -> None:

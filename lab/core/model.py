@@ -8,6 +8,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any
 
+from lab.core.blame import Blame
 from lab.core.reads import Read
 
 JSON = dict[str, Any]
@@ -363,6 +364,13 @@ class Judgement:
     """The measured values on which the verdict rests."""
     measured: str = field(default="", compare=False)
     """Those values as the end of a sentence, such as ``; found pods.web.phase='Running'``."""
+    blame: Blame | None = field(default=None, compare=False)
+    """Who can have made the verdict UNKNOWN. If a value is missing, :mod:`lab.results.blame` fills that in."""
+
+    @property
+    def counts(self) -> bool:
+        """Whether the verdict counts beside those of other attempts. An UNKNOWN must be one that the pods can cause."""
+        return self.blame is None or self.blame.counts
 
     @property
     def withheld_by(self) -> Doubt | None:

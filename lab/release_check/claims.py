@@ -84,7 +84,7 @@ def _read_earlier(attempts: Sequence[Attempt], job: Job, now: Reading) -> Readin
         is_comparable = not (difference.environment or difference.setup or difference.release)
         return not difference.inputs, _get_release(before), is_comparable
 
-    return job.lab.read(max(earlier, key=rate)) if earlier else None
+    return job.lab.pool_with_others(job.lab.read(max(earlier, key=rate))) if earlier else None
 
 
 def _get_release(attempt: Attempt) -> Version:

@@ -13,6 +13,7 @@ from lab.release_check.claims import ComparedClaim, get_verdict
 from lab.release_check.jobs import Job, Purpose, Skipped, name_experiment
 from lab.release_check.pairs import Pair
 from lab.release_check.running import locate_log
+from lab.report.attempts import format_share, list_deciding
 from lab.report.changes import shared_cores
 from lab.report.changes.entries import ChangeEntry, list_entries
 from lab.report.changes.layout import Layout, lay_out, summarize
@@ -37,7 +38,8 @@ def show_claims(comparisons: Sequence[ComparedClaim], skipped: Sequence[Skipped]
         console.show("\nEvidence:")
     for number, entry in enumerate(failed, start=1):
         assert entry.now is not None
-        console.show_line(f"{number}  {os.path.relpath(entry.now.path)}")
+        for attempt in list_deciding(entry.now, entry.claim.id) or [entry.now]:
+            console.show_line(f"{number}  {os.path.relpath(attempt.path)}")
         for remark in _list_remarks(entry):
             console.show(f"- {remark}")
     holding = [entry for entry in measured if entry.holds]
@@ -154,7 +156,8 @@ def _list_mixed(jobs: Sequence[Job]) -> list[str]:
 def _format_claims(comparisons: Sequence[ComparedClaim]) -> list[list[str]]:
     rows = []
     for number, entry in enumerate(comparisons, start=1):
-        verdict = str(get_verdict(entry.now))
+        assert entry.now is not None
+        verdict = f"{get_verdict(entry.now)}{format_share(entry.now, entry.claim.id)}"
         rows.append([str(number), _name_claim(entry), entry.job.cell.label, verdict, _format_earlier(entry)])
     return rows
 
@@ -181,7 +184,7 @@ def _format_earlier(entry: ComparedClaim) -> str:
     if not entry.contrast.is_comparable:
         remarks.append("not comparable")
     origin = f" ({', '.join(remarks)})" if remarks else ""
-    return f"{get_verdict(before)} on {before.cell.label}{origin}"
+    return f"{get_verdict(before)}{format_share(before, entry.claim.id)} on {before.cell.label}{origin}"
 
 
 def _show_list(heading: str, lines: Sequence[str]) -> None:

@@ -82,6 +82,9 @@ class Job:
 
     def _select(self, readings: Sequence[Reading]) -> list[Reading]:
         served = self.serves.read_stages() if self.serves and readings else {}
+        if self.purpose is Purpose.REPETITION:
+            # Repetitions decide no claim, and those of an earlier check lie in the same folder.
+            readings = [reading.members[0] for reading in readings]
         return [reading for reading in readings if self._accepts(reading, served.get(reading.stage))]
 
     def _accepts(self, reading: Reading, served: Reading | None) -> bool:
@@ -94,14 +97,18 @@ class Job:
             return not reading.is_reference
         if served is None:
             return True
-        is_newer = not reading.is_reference and reading.started_unix > served.started_unix
+        is_newer = not reading.is_reference and reading.members[0].started_unix > served.members[0].started_unix
         if self.purpose is Purpose.REPETITION:
             return is_newer
         return is_newer or not list_other_causes(reading, served, self.lab.experiment)
 
     def plan_rest(self) -> Plan:
         """Return the plan of the stages that are not finished, or of which a starved node left values unknown."""
-        finished = {reading.stage for reading in self.list_finished() if not withholds_values(reading)}
+        finished = {reading.stage for reading in self.list_finished() if not withholds_values(reading.members[0])}
+        if self.purpose is Purpose.CLAIMS:
+            # No further attempt ends an UNKNOWN that counts.
+            failed = [standing for standing in assess_plan(self.plan, self.lab) if standing.state is State.FAILED]
+            finished |= {standing.stage for standing in failed if not standing.needs_run}
         stages = tuple(stage for stage in self.plan.stages if stage.name not in finished)
         return replace(self.plan, stages=stages)
 

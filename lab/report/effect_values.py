@@ -1,16 +1,59 @@
-"""Read the effect of a claim in a stored attempt."""
+"""Read the effect of a claim in the stored attempts that count."""
+
+from collections import Counter
+from collections.abc import Sequence
 
 from lab.claims import effects
 from lab.claims.effects import EffectValue
+from lab.claims.headlines import is_number, join_values
 from lab.claims.language import NOT_MEASURED, Claim
 from lab.report.article_order import reword_effect
 from lab.results.reading import Reading
 
 
-def read_effect(claim: Claim, attempt: Reading | None) -> EffectValue:
-    """Return the effect as all reports show it."""
-    if attempt is None:
+def read_effect(claim: Claim, result: Reading | None) -> EffectValue:
+    """Return the effect as all reports show it. It is bad if any attempt has a bad value, and good if all have."""
+    if result is None:
         return EffectValue()
+    values = list_effects(claim, result)
+    marks = {value.is_good for value in values}
+    is_good = True if marks == {True} else None
+    return EffectValue(summarize([value.text for value in values]), False if False in marks else is_good)
+
+
+def list_effects(claim: Claim, result: Reading) -> list[EffectValue]:
+    """Return the effect in each attempt that counts for the claim. If none does, return that of the shown attempt."""
+    if tally := result.tallies.get(claim.id):
+        values = [_read_in_attempt(claim, attempt) for attempt in tally.counted]
+    else:
+        # An effect is also shown for the versions to which its claim does not apply.
+        values = [_read_in_attempt(claim, attempt) for attempt in result.members if attempt.counts]
+    return values or [_read_in_attempt(claim, result)]
+
+
+def list_headline_values(claim: Claim, results: Sequence[Reading]) -> list[str]:
+    """Return what ``{effect}`` joins for several versions. Values are counted only if a version's attempts differ."""
+    by_version = [[value.text for value in list_effects(claim, result)] for result in results]
+    texts = [text for of_version in by_version for text in of_version]
+    return [summarize(texts)] if any(len(set(of_version)) > 1 for of_version in by_version) else texts
+
+
+def summarize(texts: Sequence[str]) -> str:
+    """Return the range of numbers, or else each value with its count.
+
+    >>> summarize(["13%", "9.5%", "11%"])
+    '9.5% to 13%'
+    >>> summarize(["OOMKilled", "Running", "Running"])
+    'Running (2 of 3) or OOMKilled (1 of 3)'
+    """
+    numbers = join_values(filter(is_number, texts))
+    counts = Counter(numbers if is_number(text) else text for text in texts)
+    if len(counts) == 1:
+        return next(iter(counts))
+    return " or ".join(f"{text} ({number} of {len(texts)})" for text, number in counts.most_common())
+
+
+def _read_in_attempt(claim: Claim, attempt: Reading) -> EffectValue:
     has_stand_in = claim.id in attempt.decided_effects
     effect = effects.evaluate(claim, attempt.cell, attempt.view, has_stand_in=has_stand_in)
     if has_stand_in or effect.text == NOT_MEASURED:

@@ -7,8 +7,10 @@ from typing import NamedTuple
 from xml.etree import ElementTree
 
 from lab.claims.language import applies
+from lab.core.blame import Blame
 from lab.core.model import Cell, Verdict
 from lab.report.analysis import Analysis
+from lab.report.attempts import MORE_TIME, format_reason, list_deciding
 from lab.results.reading import Reading
 from lab.results.tables import format_facts
 
@@ -87,7 +89,11 @@ def _build_cases(attempt: Reading, analysis: Analysis) -> _Suite:
         cases[attempt.stage, COMPLETED] = _Result("error", attempt.problem)
     for judgement in attempt.judgements:
         element = _ELEMENTS.get(judgement.verdict, "system-out")
-        text = f"{titles[judgement.claim]}\n{judgement.verdict.value}: {judgement.reason}"
+        text = f"{titles[judgement.claim]}\n{judgement.verdict.value}: {format_reason(attempt, judgement)}"
+        for deciding in list_deciding(attempt, judgement.claim):
+            text += f"\nAttempt: {deciding.location}"
+        if judgement.blame is Blame.UNFINISHED_STEP:
+            text += f"\n{MORE_TIME}"
         cases[attempt.stage, judgement.claim] = _Result(element, text)
     return cases
 

@@ -3,7 +3,8 @@
 from collections.abc import Sequence
 
 from lab.core.model import Verdict
-from lab.report.analysis import WORST_FIRST, Analysis
+from lab.report.analysis import Analysis
+from lab.results.pool import WORST_FIRST
 from lab.results.reading import Reading
 from lab.results.tables import get_question
 
@@ -20,9 +21,9 @@ def describe_further_kinds(shown: Sequence[Analysis], analyses: Sequence[Analysi
         if group.is_reference or any(group is other.group for other in shown):
             continue
         outdated = [attempt for attempt in group.attempts if group.tables[attempt.stage].changes]
-        current = [attempt for attempt in group.attempts if not group.tables[attempt.stage].changes]
+        current = group.current_attempts
         current.sort(key=lambda attempt: analysis.measured_stages.index(attempt.stage))
-        falsified = [attempt for attempt in current if _list_falsified(attempt)]
+        falsified = [attempt for attempt in current if attempt.falsifies]
         unknown = [attempt for attempt in current if not attempt.is_complete]
         if group.is_superseded and not (falsified or unknown):
             continue

@@ -3,7 +3,7 @@
 from collections.abc import Iterable, Sequence
 
 from lab.core.formatting import count, group_pairs, wrap
-from lab.core.model import Cell, Verdict
+from lab.core.model import Cell
 from lab.report.reruns import advise_reruns, plan_missing, read_sampling
 from lab.results.choice import Candidate, format_attempt, get_facts, get_position, rank
 from lab.results.edits import name_edits
@@ -61,10 +61,7 @@ def _describe_trials[Stored: Attempt](grid: ResultGrid[Stored]) -> list[str]:
     for sampling, attempts in group_pairs((tuple(read_sampling(trial).items()), trial) for trial in trials).items():
         flags = " ".join(f"{flag} {value}" for flag, value in sampling if value != "alternate")
         places = dict.fromkeys((attempt.cell, attempt.stage) for attempt in attempts)
-        lines += describe_stages(f"In no table, as measured with {flags} on", places)
-        judgements = [judgement for attempt in attempts for judgement in grid.read(attempt).judgements]
-        if claims := sorted({entry.claim for entry in judgements if entry.verdict is Verdict.FALSIFIED}):
-            lines.append(f"That FALSIFIED {', '.join(claims)}. To compare it, measure all versions with {flags}.")
+        lines += describe_stages(f"Counted, but in no stage's table, as measured with {flags} on", places)
     return lines
 
 
@@ -117,8 +114,3 @@ def group_invalid[Stored: Attempt](grid: ResultGrid[Stored]) -> dict[str, list[s
     return group_pairs(
         ("; ".join(attempt.exclusion_reasons) or QUICK_RUN, format_attempt(attempt)) for attempt in attempts
     )
-
-
-def list_excluded_names[Stored: Attempt](grid: ResultGrid[Stored]) -> list[str]:
-    """Return the names of the replaced and the invalid attempts."""
-    return [format_attempt(attempt) for attempt in (*grid.replaced, *grid.invalid)]

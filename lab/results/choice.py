@@ -1,5 +1,6 @@
-"""Choose which attempt a report shows, if the user has measured a stage repeatedly.
+"""Choose which inputs a report shows, if the user has measured a stage repeatedly.
 
+One attempt is chosen for each version, and all attempts with its inputs count: see :mod:`lab.results.pool`.
 The criteria, from most to least important, are:
 
 1. The attempt matches the experiment's current files.
@@ -11,11 +12,12 @@ By the second criterion, the table keeps both attempts with ``--reps 3``.
 """
 
 import time
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from functools import cached_property
 from itertools import chain
 
+from lab.core.formatting import group_pairs
 from lab.core.model import Cell
 from lab.core.version import Version
 from lab.experiment.model import Experiment
@@ -39,10 +41,7 @@ class Candidate[Stored: Attempt]:
 
     @cached_property
     def key(self) -> tuple[Facts, str, Cell]:
-        """The attempt's node type, stage and cell (Kubernetes version with feature gates).
-
-        If several attempts have the same key, reports show only one of them.
-        """
+        """The attempt's node type, stage and cell (Kubernetes version with feature gates)."""
         return get_choice_key(self.attempt)
 
     @cached_property
@@ -74,6 +73,13 @@ class Candidate[Stored: Attempt]:
         rendered = self.identity.rendered_keys | other.identity.rendered_keys
         unedited = rendered.difference(self.changes, other.changes)
         return tuple(name for name in names if name not in unedited)
+
+    def repeats(self, other: Candidate[Stored]) -> bool:
+        """Return whether two attempts with the same ``key`` have the same owner, and differ at most in their flags."""
+        difference = compare(self.identity, other.identity)
+        has_same_method = not (difference.release or difference.setup)
+        has_same_files = all(name in FLAG_BY_INPUT for name in self.compare(other))
+        return has_same_method and has_same_files and self.attempt.is_reference == other.attempt.is_reference
 
 
 def choose[Stored: Attempt](cells: Sequence[Sequence[Candidate[Stored]]]) -> tuple[list[Candidate[Stored]], bool]:
@@ -142,16 +148,18 @@ def rank(attempt: Attempt) -> tuple[bool, float, int]:
     return attempt.is_reference, -started_unix, -attempt.number
 
 
+def drop_copies[Stored: Attempt](attempts: Iterable[Stored]) -> list[Stored]:
+    """Return the first attempt of each measurement. `lab summary --add` and Git can bring the same one twice."""
+    return [first for first, *_ in group_pairs((attempt.measurement, attempt) for attempt in attempts).values()]
+
+
 def get_facts(attempt: Attempt) -> Facts:
     """Return the facts that define an attempt's kind of node, such as ``{"provider": "local", "vcpus": "2"}``."""
     return frozendict(sorted(attempt.environment.must_agree.items()))
 
 
 def get_choice_key(attempt: Attempt) -> tuple[Facts, str, Cell]:
-    """Return an attempt's node type, stage and cell (Kubernetes version with feature gates).
-
-    If several attempts have the same key, reports show only one of them.
-    """
+    """Return an attempt's node type, stage and cell (Kubernetes version with feature gates)."""
     return get_facts(attempt), attempt.stage, attempt.cell
 
 

@@ -26,6 +26,7 @@ from lab.results.choice import (
     Candidate,
     Facts,
     choose,
+    drop_copies,
     get_choice_key,
     get_facts,
     get_position,
@@ -34,6 +35,7 @@ from lab.results.choice import (
 )
 from lab.results.identity.compare import Identity, compare
 from lab.results.identity.stored import has_upgrade_path
+from lab.results.pool import pool
 from lab.results.reading import Reading
 from lab.results.standing import Standing, State, assess
 from lab.results.store import Attempt
@@ -47,8 +49,8 @@ class ResultGrid[Stored: Attempt]:
 
     Each attempt is in one of these lists:
 
-    * ``chosen``: reports show it
-    * ``replaced``: reports show another attempt instead, usually a newer one
+    * ``pooled``: its verdicts count. The ``chosen`` attempts are among these, and decide which others are.
+    * ``replaced``: reports show attempts with other inputs or of another owner instead, or it is a copy
     * ``set_aside``: it ships with the lab, but is hidden because it does not match the user's files, flags or results
     * ``invalid``: it does not count, for example because the run used ``--quick``
     * ``unknown``: this release of the lab does not have its stage
@@ -72,7 +74,6 @@ class ResultGrid[Stored: Attempt]:
     For example, the user edits a manifest, and then measures only one of two Kubernetes versions again. The summary
     refuses to show such a set.
     """
-    replaced: tuple[Stored, ...]
     set_aside: tuple[tuple[Stored, tuple[str, ...]], ...]
     """The attempts that ship with the lab but are not shown, because their inputs differ from the user's.
 
@@ -84,19 +85,42 @@ class ResultGrid[Stored: Attempt]:
 
     @property
     def chosen(self) -> tuple[Stored, ...]:
-        """The attempts that reports show: one per node type, stage, Kubernetes version and set of gates.
+        """The newest attempt of each column of a table: one per node type, stage, Kubernetes version and set of gates.
 
         The user's own attempts are listed first, from newest to oldest.
         """
         return tuple(winner.attempt for winner in self.winners)
 
+    @cached_property
+    def pooled(self) -> list[Stored]:
+        """The attempts whose verdicts count in the tables."""
+        return [attempt for winner in self.winners for attempt in self._list_repetitions(winner)]
+
+    @property
+    def replaced(self) -> tuple[Stored, ...]:
+        """The other valid attempts, apart from those in ``set_aside``."""
+        placed = {attempt.path for attempt in self.pooled} | {attempt.path for attempt, _ in self.set_aside}
+        valid = [candidate.attempt for of_key in self.candidates.values() for candidate in of_key]
+        return tuple(attempt for attempt in sorted(valid, key=rank) if attempt.path not in placed)
+
+    def _list_repetitions(self, head: Candidate[Stored]) -> list[Stored]:
+        return drop_copies(other.attempt for other in self.candidates[head.key] if other is head or head.repeats(other))
+
+    def _pool(self, head: Candidate[Stored]) -> Reading:
+        return pool(map(self.read, self._list_repetitions(head)), head.attempt)
+
+    def pool_with_others(self, attempt: Attempt) -> Reading | None:
+        """Return the result of an attempt together with all stored ones that have its inputs; None if it is invalid."""
+        candidates = self.candidates.get(get_choice_key(attempt), ())
+        return next((self._pool(other) for other in candidates if other.attempt.path == attempt.path), None)
+
     @property
     def trials(self) -> list[Stored]:
-        """The attempts that reports omit only because they were made with a different ``--reps`` or ``--order``.
+        """The attempts whose values no stage's table can show, because they have another ``--reps`` or ``--order``.
 
         For example, the user measures all versions with ``--reps 3``, and then one version again with ``--reps 1``.
-        Reports keep showing the results of ``--reps 3``, and the new attempt is a trial. Outdated attempts are
-        not listed.
+        Reports keep showing the values of ``--reps 3``, and the new attempt is a trial. Its verdicts count.
+        Outdated attempts are not listed.
         """
         trials = []
         for winner in self.winners:
@@ -107,7 +131,7 @@ class ResultGrid[Stored: Attempt]:
 
     @cached_property
     def _measured(self) -> list[Standing]:
-        standings = [assess(self.read(winner.attempt), winner.identity, winner.difference) for winner in self.winners]
+        standings = [assess(self._pool(winner), winner.identity, winner.difference) for winner in self.winners]
         return [
             replace(standing, state=State.REMOVED, needs_run=False) if self._is_removed(winner.attempt) else standing
             for winner, standing in zip(self.winners, standings, strict=True)
@@ -208,7 +232,7 @@ class ResultGrid[Stored: Attempt]:
         if not samples:
             return Standing(cell=cell, stage=stage)
         best = min(samples, key=lambda sample: bool(compare(sample.identity, planned).inputs))
-        return assess(self.read(best.attempt), best.identity, compare(best.identity, planned), is_planned=True)
+        return assess(self._pool(best), best.identity, compare(best.identity, planned), is_planned=True)
 
     def find_previous(self, attempt: Stored) -> Stored | None:
         """Return the user's last attempt before ``attempt``, or None if there is none.
@@ -255,7 +279,6 @@ def build_grid[Stored: Attempt](
             set_aside[first] = inputs
         else:
             winners.append(first)
-    placed = {*winners, *set_aside}
     return ResultGrid(
         experiment=experiment,
         stages=stages,
@@ -263,7 +286,6 @@ def build_grid[Stored: Attempt](
         candidates=candidates,
         winners=sorted(winners, key=lambda winner: rank(winner.attempt)),
         mixed=mixed,
-        replaced=tuple(candidate.attempt for candidate in valid if candidate not in placed),
         set_aside=tuple((candidate.attempt, inputs) for candidate, inputs in set_aside.items()),
         invalid=tuple(attempt for attempt in known if attempt.quick or not attempt.is_counted),
         unknown=tuple(attempt for attempt in ranked if attempt.stage not in by_name),

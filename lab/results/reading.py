@@ -4,15 +4,18 @@ Parsed values and verdicts are never stored, so a fix in a parser also applies t
 """
 
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, fields
+from dataclasses import dataclass, field, fields, replace
 from functools import partial
 from typing import Any
 
 from lab.claims import history, ranges
 from lab.claims.judge import judge
+from lab.core.blame import Blame
 from lab.core.model import EXIT_UNKNOWN, Judgement, Verdict, combine_exit_codes, get_exit_code
 from lab.experiment.model import Experiment
 from lab.parsers.starvation import PROVIDER
+from lab.results.blame import UNSTARTABLE as UNSTARTABLE
+from lab.results.blame import Inquiry
 from lab.results.earlier.claim_ranges import list_earlier_ranges
 from lab.results.earlier.migration import find_prior_claims
 from lab.results.earlier.old_rules import add_caveats, read_with_rules
@@ -26,14 +29,25 @@ SUBSTITUTED_KEYS = "substituted_keys"
 
 Examples are a setting in cases.toml that the stage overrode, and a LimitRange that applied to no pod.
 """
-UNSTARTABLE = "unstartable.txt"
-"""The name of the raw file in which a failed stage lists the pods that Kubernetes cannot run as they are written."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Tally:
+    """How the attempts of one stage and version have judged one claim. The newest attempt comes first."""
+
+    verdict: Verdict
+    counted: tuple[Reading, ...]
+    deciding: tuple[Reading, ...]
+    """Those of the ``counted`` attempts that have the ``verdict``."""
+    left_out: tuple[Blame, ...]
+    """For each of the other attempts, why its UNKNOWN does not count."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Reading(Attempt):
     """One attempt of a stage, with the values and the verdicts that were computed from its raw output.
 
+    In a table, the verdicts and the problem are those of all its ``members``, and the values those of one of them.
     The fields for those values and verdicts are explained in :class:`lab.claims.judge.Judged`.
     """
 
@@ -47,35 +61,32 @@ class Reading(Attempt):
     A prediction gets a verdict only if it was written first. In this case, the lab assumes that it was.
     """
     cause: str = ""
-    has_later_claims: bool = False
+    blame: Blame | None = None
+    """Who can have caused the ``problem``."""
     decided_effects: frozenset[str] = frozenset()
-    has_ended_doubt: bool = False
-    """Whether the current files would give a verdict that a stand-in has made UNKNOWN."""
+    pooled: tuple[Reading, ...] = field(default=(), compare=False, repr=False)
+    tallies: Mapping[str, Tally] = field(default=frozendict(), compare=False, repr=False)
+    """By claim. Only the result of :func:`lab.results.pool.pool` has these, and the ``pooled`` attempts."""
 
     @property
-    def lacks_only_cluster(self) -> bool:
-        """Whether the stage ended without a problem, and only stand-ins make any verdict UNKNOWN."""
-        unknown = [judgement for judgement in self.judgements if judgement.verdict is Verdict.UNKNOWN]
-        return not self.problem and all(judgement.stand_in for judgement in unknown)
+    def members(self) -> tuple[Reading, ...]:
+        """The attempts from which the verdicts come, newest first, each with its own verdicts."""
+        return self.pooled or (self,)
 
     @property
-    def would_fail_again(self) -> bool:
-        """Whether the stage failed or has an UNKNOWN verdict, and measuring again would not change that.
+    def shown(self) -> Reading:
+        """The one of the ``members`` from which the values come."""
+        return next(member for member in self.members if member.path == self.path)
 
-        This is True if the cause lies in the pods or in CLAIM.md, for example if a pod cannot start. It is False if the
-        cause is temporary, such as a busy machine.
-        """
-        if self.is_complete or self.has_later_claims:
-            return False
-        if self.problem:
-            return f"raw/{UNSTARTABLE}" in self.files
-        stage = by_name[self.stage]
-        if stage.is_final(self.observation):
-            return True
-        values = stage.values(self.observation)
-        if any(value.is_withheld for value in values) or stage.find_disturbance(self.observation):
-            return False
-        return all(value.value is not None for value in values)
+    @property
+    def counts(self) -> bool:
+        """Whether the stage ended without a problem, or with one that the pods may have caused."""
+        return self.blame is None or self.blame.counts
+
+    @property
+    def falsifies(self) -> bool:
+        """Whether a claim is FALSIFIED."""
+        return any(judgement.verdict is Verdict.FALSIFIED for judgement in self.judgements)
 
     @property
     def is_complete(self) -> bool:
@@ -119,19 +130,22 @@ def read(attempt: Attempt, claims: history.ClaimFile, experiment: Experiment | N
     written = partial(find_written, attempt, experiment)
     judge_raw = partial(judge, stage, attempt.cell, claims=claims.claims, later=later, find_written=written)
     judged = judge_raw(raw)
-    judgements = add_caveats(judged.judgements, raw, claims.text, judge_raw)
-    is_doubt_ended = False
-    if experiment and judged.stand_ins and any(judgement.decided for judgement in judgements):
-        is_doubt_ended = has_ended_doubt(attempt.stage, judgements, judged.stand_ins, experiment)
+    inquiry = Inquiry(stage=stage, raw=raw, judged=judged)
+    judgements = []
+    for judgement in add_caveats(judged.judgements, raw, claims.text, judge_raw):
+        blame = inquiry.blame_verdict(judgement) if judgement.verdict is Verdict.UNKNOWN else None
+        may_be_ended = experiment and judged.stand_ins and judgement.decided
+        if may_be_ended and has_ended_doubt(attempt.stage, [judgement], judged.stand_ins, experiment):
+            blame = Blame.ENDED_DOUBT
+        judgements.append(replace(judgement, blame=blame))
     return Reading(
         **stored,
         decided_effects=judged.decided_effects,
-        has_ended_doubt=is_doubt_ended,
         observation=judged.observation,
         view=judged.view,
         problem=judged.problem,
-        judgements=judgements,
-        has_later_claims=bool(later),
+        blame=inquiry.failure if judged.problem else None,
+        judgements=tuple(judgements),
         cause=judged.cause,
         claims_assumed=bool(is_assumed and judged.judgements),
     )

@@ -1,12 +1,13 @@
 """The ``Lab`` object, which bundles an experiment with the node provider, the installer and the results store."""
 
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
 from lab.claims import history
-from lab.core.model import Cell, Stamp
+from lab.core.model import Cell, ResultsError, Stamp
 from lab.core.progress import Display
 from lab.experiment.model import Experiment
 from lab.kubernetes import Kubernetes
@@ -65,10 +66,19 @@ class Lab:
             return self.store.read(attempt, self.claims, self.experiment)
         return read(attempt, self.claims, self.experiment)
 
+    def pool_with_others(self, reading: Reading) -> Reading:
+        """Return the result of an attempt together with all stored ones that have its inputs."""
+        grid = build_grid(self.store.attempts(stage=reading.stage), self.experiment, self.claims.stages, self.read)
+        return grid.pool_with_others(reading) or reading
+
     def announce_result(self, reading: Reading) -> None:
         """Log one line with the verdicts of a stage that has just been measured, if ``announces_results`` is set."""
         if self.announces_results:
-            line = describe_result(reading, self.claims.claims, self.experiment)
+            overall = None
+            # The end of the run reports a damaged attempt, which must not cost the remaining stages.
+            with suppress(ResultsError, OSError):
+                overall = self.pool_with_others(reading)
+            line = describe_result(reading, self.claims.claims, self.experiment, overall)
             self.log(f"{reading.cell.label}: {line}")
 
     def build_grid(self, stages: Sequence[Stage] | None = None) -> ResultGrid[Attempt]:

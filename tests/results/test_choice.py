@@ -42,7 +42,7 @@ def test_the_newest_of_the_user_beats_every_kind_of_reference(lab):
     choice = build_grid(lab.store.attempts(), lab.experiment)
 
     assert (choice.chosen, choice.invalid, choice.set_aside) == ((user_attempt,), (invalid,), ())
-    assert choice.replaced == (older, shipped, copied, imported)
+    assert (choice.pooled, choice.replaced) == ([user_attempt, older], (shipped, copied, imported))
 
 
 def test_an_attempt_that_starts_in_the_future_hides_no_later_one(lab):

@@ -20,7 +20,7 @@ from lab.runner.plan import Plan
 from lab.runner.schedule import assess_plan, list_reusable
 
 CONTINUE = "continue the run."
-CORRECT = "correct the experiment. The same files would give the same result."
+CORRECT = "correct the experiment. With the same files, no further attempt ends this UNKNOWN."
 REPAIR = "remove the cause above, and measure what is missing."
 LAST_LINES = 4
 """How much the ending repeats of a log that an error quotes."""
@@ -28,7 +28,7 @@ LAST_LINES = 4
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RunEnding:
-    """``plan`` is what was requested. ``readings`` are the attempts that the run has stored or reused."""
+    """``plan`` is what was requested. ``readings`` combine the attempts that the run has stored or reused."""
 
     plan: Plan
     lab: Lab
@@ -38,10 +38,14 @@ class RunEnding:
 
     def describe_progress(self) -> list[str]:
         """Return lines about what is stored and what is not."""
-        stored = {(reading.cell, reading.stage) for reading in self.readings if reading.run_id == self.plan.run_id}
+        stored = {(attempt.cell, attempt.stage) for attempt in self._list_measured()}
         in_order = [place for place in list_unmeasured([], self.plan) if place in stored]
         lines = describe_stages("Stored for", in_order) or ["Nothing was measured."]
         return lines + describe_stages("Not measured on", list_unmeasured(self.readings, self.plan))
+
+    def _list_measured(self) -> list[Reading]:
+        attempts = [attempt for reading in self.readings for attempt in reading.members]
+        return [attempt for attempt in attempts if attempt.run_id == self.plan.run_id]
 
     def describe_failed_stages(self) -> list[str]:
         """Return the causes of the failed stages, for an ending without a table."""
@@ -91,7 +95,7 @@ class RunEnding:
         stages = [stage.name for stage in self.plan.stages if stage.name in names]
         flags = self.flags
         provider = self.lab.provider.name
-        if not flags.is_remote and any(map(_was_starved_beside_others, self.readings)):
+        if not flags.is_remote and any(map(_was_starved_beside_others, self._list_measured())):
             flags = replace(flags, parallel=1)
         # The JUnit file of these stages would replace one with the failures of the others.
         repetition = format_run(replace(flags, stages=[",".join(stages)], junit=None), provider)
@@ -102,7 +106,7 @@ class RunEnding:
         earlier = [place for place in unfinished if place in reusable]
         lines = describe_stages("Your earlier results still count for", earlier)
         if earlier == unfinished:
-            return [*lines, f"To replace them anyway, run: {repetition.strip()}"]
+            return [*lines, f"To add an attempt anyway, run: {repetition.strip()}"]
         return [*lines, f"Next: {advice}", format_run(replace(flags, missing=True), provider)]
 
     def advise_cost(self, dollars: float) -> list[str]:

@@ -11,12 +11,15 @@ from lab.cli.options.run import Flags
 from lab.cli.reader import Reader, Refusal
 from lab.cli.results import serialize_verdicts
 from lab.cli.run.ending import CONTINUE, REPAIR, RunEnding, list_unmeasured
+from lab.core.blame import Blame
 from lab.core.files import write_atomically
 from lab.core.formatting import count, group_pairs
+from lab.core.markdown import strip_markup
 from lab.core.model import Interrupted, LabError, ResultsError, combine_exit_codes
 from lab.parsers.warnings import list_pod_warnings
 from lab.report import article_claims as article
 from lab.report.analysis import Analysis, build_analyses
+from lab.report.attempts import describe_changed_verdicts, describe_shown
 from lab.report.ending.news import News
 from lab.report.ending.tables import build_stage_tables
 from lab.report.junit import render_junit
@@ -26,8 +29,7 @@ from lab.report.summary.files import format_upgrades, write_reports
 from lab.report.summary.remarks import list_notes
 from lab.results.choice import get_facts
 from lab.results.grid import ResultGrid
-from lab.results.identity.compare import compare
-from lab.results.identity.stored import identify
+from lab.results.pool import pool_run
 from lab.results.reading import Reading
 from lab.results.store import Attempt, Store
 from lab.results.tables import group_attempts
@@ -57,7 +59,7 @@ class RunReport:
         """Print the results and write the summary. Return the exit code of this run's verdicts."""
         # Damaged results must not hide the exit code of a node that was left behind, so nothing is raised.
         try:
-            readings = read_results(self.plan, self.lab, reused)
+            readings = self._read_results(reused)
             self._show_results(readings, reused)
         except (ResultsError, OSError) as error:
             return console.print_failure(error)
@@ -71,7 +73,7 @@ class RunReport:
         code = console.print_failure(error)
         console.progress_display.print_rentals()
         try:
-            ending = self.build_ending(read_results(self.plan, self.lab, reused))
+            ending = self.build_ending(self._read_results(reused))
         except (ResultsError, OSError) as unreadable:
             console.print_failure(unreadable)
             return code
@@ -83,8 +85,15 @@ class RunReport:
         console.note("\n".join([*causes, *ending.describe_progress(), *advice]))
         return code
 
+    def _read_results(self, reused: Sequence[Attempt]) -> list[Reading]:
+        """Return a result for each stage and version. ``--missing`` reuses all earlier attempts that count."""
+        results = pool_run(read_results(self.plan, self.lab, reused))
+        if not self.flags.missing:
+            return results
+        return _add_earlier(results, self.lab.build_grid(self.plan.stages))
+
     def build_ending(self, readings: Sequence[Reading]) -> RunEnding:
-        """Return the ending of this run, if it has stored or reused these attempts."""
+        """Return the ending of this run, if it has these results, one for each stage and version."""
         return RunEnding(plan=self.plan, lab=self.lab, flags=self.flags, readings=readings, failures=self.failures)
 
     def _say(self, text: str) -> None:
@@ -107,7 +116,7 @@ class RunReport:
         ending = self.build_ending(readings)
         next_step = ending.advise(REPAIR)
         if self.plan.options.quick or not readings:
-            self._show_run(alone, News(), ending, reused)
+            self._show_run(alone, readings, News(), ending, reused)
             self._show_lines(next_step or self._suggest_next_step())
             return
         reader = Reader(self.lab.experiment, self.flags, readings, is_validated=True)
@@ -115,11 +124,14 @@ class RunReport:
             analyses, grid = update_summary(reader, self.lab.store)
         except (ResultsError, OSError) as error:
             unmixed = error.analyses if isinstance(error, Refusal) else []
-            self._show_run(_select_containing(unmixed, readings) or alone, News(), ending, reused, unmixed)
+            results = _add_earlier(readings, self.lab.build_grid()) if isinstance(error, Refusal) else readings
+            shown = _select_containing(unmixed, results) or self._analyze_alone(results)
+            self._show_run(shown, results, News(), ending, reused, unmixed)
             self._show_lines(next_step)
             raise
-        shown = _select_containing(analyses, readings) or alone
-        self._show_run(shown, self._find_news(readings, grid), ending, reused, analyses)
+        results = _add_earlier(readings, grid)
+        shown = _select_containing(analyses, results) or self._analyze_alone(results)
+        self._show_run(shown, results, self._find_news(results, grid), ending, reused, analyses)
         self._describe_summary(analyses, grid, readings)
         if get_facts(readings[0]) in grid.find_better_kinds():
             next_step = []
@@ -130,46 +142,46 @@ class RunReport:
         self._show_lines(next_step or self._suggest_next_step())
 
     def _analyze_alone(self, readings: Sequence[Reading]) -> list[Analysis]:
-        """Return the analyses of this run without any earlier one."""
+        """Return the analyses of these results, without the other stages and versions of the summary."""
         experiment = self.lab.experiment
         stages = {stage.name for stage in self.plan.stages}
         claims = [claim for claim in self.lab.claims.claims if claim.stage in stages]
         analyses = build_analyses(group_attempts(readings, experiment, self.lab.claims.stages), claims, experiment)
         return [replace(analysis, is_partial=True) for analysis in analyses]
 
-    def _find_news(self, readings: Sequence[Reading], grid: ResultGrid[Reading]) -> News:
-        experiment = self.lab.experiment
-        comparable = {}
-        incomparable = {}
-        for reading in readings:
-            previous = grid.find_previous(reading)
-            if previous is None or not reading.is_counted:
-                continue
-            difference = compare(identify(previous, experiment), identify(reading, experiment))
-            if difference.inputs or difference.setup or difference.release:
-                incomparable[reading.path] = previous
-            else:
-                comparable[reading.path] = previous
-        return News(run_id=self.plan.run_id, comparable=comparable, incomparable=incomparable)
+    def _find_news(self, results: Sequence[Reading], grid: ResultGrid[Reading]) -> News:
+        replaced = {}
+        for result in results:
+            own = [attempt for attempt in result.members if attempt.run_id == self.plan.run_id and attempt.is_counted]
+            previous = grid.find_previous(own[-1]) if own else None
+            if previous and all(previous.measurement != attempt.measurement for attempt in result.members):
+                replaced[result.cell, result.stage] = grid.pool_with_others(previous) or previous
+        return News(run_id=self.plan.run_id, replaced=replaced)
 
     def _show_run(
         self,
         analyses: Sequence[Analysis],
+        results: Sequence[Reading],
         news: News,
         ending: RunEnding,
         reused: Sequence[Attempt],
         stored: Sequence[Analysis] = (),
     ) -> None:
-        """Print the results, and what this run has measured. Earlier results must not pass for its own."""
+        """Print the results, and what this run has measured. Earlier results must not pass for its own.
+
+        ``results`` are the ``readings`` of the ending, each together with the earlier attempts that count.
+        """
         readings = ending.readings
         for analysis in analyses:
             if not self.flags.as_json:
-                self._show_analysis(analysis, news, readings)
+                self._show_analysis(analysis, news, results)
             self._say(closing.format_totals(analysis))
         if self.flags.as_json:
-            self._show_lines(ending.describe_failed_stages())
+            self._show_lines([*ending.describe_failed_stages(), *closing.describe_attempts(results)])
         else:
             closing.show_further_kinds(analyses, stored)
+        for own, result in zip(readings, results, strict=True):
+            self._show_lines(describe_changed_verdicts(own, result))
         self._show_lines(ending.describe_failed_cells())
         if list_unmeasured(readings, self.plan) or len(reused) == len(readings):
             self._show_lines(ending.describe_progress())
@@ -249,6 +261,11 @@ class RunReport:
         return article.is_bundled_text(self.lab.claims.text)
 
 
+def _add_earlier[Stored: Attempt](readings: Sequence[Reading], grid: ResultGrid[Stored]) -> list[Reading]:
+    """Return each result together with all stored attempts that have its inputs."""
+    return [grid.pool_with_others(reading) or reading for reading in readings]
+
+
 def _select_containing(analyses: Sequence[Analysis], readings: Sequence[Reading]) -> list[Analysis]:
     """Return the analyses of the summary that show these attempts, or none if it leaves one out."""
     paths = {reading.path for reading in readings}
@@ -280,6 +297,8 @@ def _show_stage(analysis: Analysis, stage: str) -> None:
     notes = _list_notes(analysis, stage)
     if tables or notes:
         console.show(f"\n{analysis.stages[stage].title}", "bold")
+    for text in describe_shown(analysis.group.tables[stage].attempts, closing.locate) if tables else ():
+        console.show(strip_markup(text))
     for position, (header, rows) in enumerate(tables):
         if position:
             console.show("")
@@ -302,14 +321,14 @@ def _explain_unknown(analysis: Analysis, attempts: Sequence[Reading], detailed: 
         if notes and stage not in detailed:
             console.show(f"Notes on the {stage} stage:", "bold")
             _show_list(notes)
-        for attempt in incomplete:
-            _show_warnings(attempt)
+        for result in incomplete:
+            _show_warnings(next(attempt for attempt in result.members if not attempt.is_complete))
 
 
 def _show_warnings(attempt: Reading) -> None:
     warnings = list_pod_warnings(attempt.raw())
     # The problem of a pod that cannot start already quotes Kubernetes.
-    if not warnings or (attempt.problem and attempt.would_fail_again):
+    if not warnings or attempt.blame is Blame.PODS:
         return
     console.show(f"Messages from Kubernetes in the {attempt.stage} stage on {attempt.cell.label}:", "bold")
     _show_list(warnings[:MAX_WARNINGS])

@@ -8,8 +8,9 @@ from lab.core.formatting import group_pairs, join_with_and
 from lab.core.model import Cell, Verdict
 from lab.report import article_claims as article
 from lab.report import article_values
-from lab.report.analysis import Analysis, get_worst
+from lab.report.analysis import Analysis
 from lab.report.versions import name_in_sentence
+from lab.results.pool import get_worst
 from lab.results.reading import Reading
 
 CellsByStage = Mapping[str, Sequence[Cell]]

@@ -2,14 +2,15 @@
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
-from pathlib import Path
 
 from lab.claims.headlines import is_percentage
 from lab.claims.language import NOT_MEASURED, Claim
 from lab.core.markdown import strip_markup
+from lab.core.model import Cell
 from lab.report.analysis import Analysis
 from lab.report.effect_values import read_effect
 from lab.report.versions import join_names, name_exactly, name_in_sentence
+from lab.results.pool import pool
 from lab.results.reading import Reading
 
 MARK = "*"
@@ -17,23 +18,22 @@ MARK = "*"
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class News:
-    """A run, and the attempts that it has replaced, by the path of the new one.
-
-    The ``comparable`` ones had the same inputs, and the ``incomparable`` ones did not.
-    """
+    """A run, and the results that it has replaced because they had other inputs, by version and stage."""
 
     run_id: str = ""
-    comparable: Mapping[Path, Reading] = field(default_factory=dict)
-    incomparable: Mapping[Path, Reading] = field(default_factory=dict)
+    replaced: Mapping[tuple[Cell, str], Reading] = field(default_factory=dict)
 
     def mark(self, analysis: Analysis, attempt: Reading | None) -> str:
         """Return what follows the values of an attempt in the table, if that also has those of earlier runs."""
-        is_new = attempt is not None and attempt.run_id == self.run_id
+        is_new = attempt is not None and self._has_measured(attempt)
         return f" {MARK}" if is_new and self._has_earlier_results(analysis) else ""
 
+    def _has_measured(self, result: Reading) -> bool:
+        return any(attempt.run_id == self.run_id for attempt in result.members)
+
     def list_footnotes(self, analysis: Analysis) -> list[str]:
-        """Return the lines below the table: what the mark means, and the values that this run has replaced."""
-        attempts = [attempt for attempt in analysis.group.attempts if attempt.run_id == self.run_id]
+        """Return the lines below the table: what the mark means, and this run's values beside the earlier ones."""
+        attempts = [attempt for attempt in analysis.group.attempts if self._has_measured(attempt)]
         stages = {attempt.stage for attempt in attempts}
         claims = [claim for claim in analysis.claims if claim.effect and claim.stage in stages]
         lines = []
@@ -41,12 +41,14 @@ class News:
             # More than two versions can share a column.
             cells = join_names([name_exactly(attempt.cell) for attempt in attempts])
             place = f" on {cells}" if len(analysis.group.cells) > 2 else ""
-            lines.append(f"{MARK} From this run{place}. The other values are from your earlier runs.")
+            is_shared = any(member.run_id != self.run_id for attempt in attempts for member in attempt.members)
+            source = "Includes" if is_shared else "From"
+            lines.append(f"{MARK} {source} this run{place}. The other values are from your earlier runs.")
         for claim in claims:
-            lines += self._describe_replaced(claim, [attempt for attempt in attempts if attempt.stage == claim.stage])
+            lines += self._describe_earlier(claim, [attempt for attempt in attempts if attempt.stage == claim.stage])
         return lines
 
-    def _describe_replaced(self, claim: Claim, attempts: Sequence[Reading]) -> list[str]:
+    def _describe_earlier(self, claim: Claim, attempts: Sequence[Reading]) -> list[str]:
         """Return the new and the earlier values of an effect, as in ``CPU: 99.1% on v1.37.1, was 102.7%``."""
         assert claim.effect is not None
         label = strip_markup(claim.effect.label)
@@ -54,20 +56,22 @@ class News:
         lines = []
         for attempt in attempts:
             version = name_in_sentence(attempt.cell)
-            now = _read_effect(claim, attempt)
-            before = _read_effect(claim, self.comparable.get(attempt.path))
+            own = [member for member in attempt.members if member.run_id == self.run_id]
+            earlier = [member for member in attempt.members if member.run_id != self.run_id]
+            now = _read_effect(claim, pool(own))
+            before = _read_effect(claim, pool(earlier) if earlier else None)
             if before and before != now:
                 changes.append(f"{now or NOT_MEASURED} on {version}, was {before}")
             elif before and is_percentage(now):
                 # A column of several versions shows only the range of their percentages.
                 changes.append(f"{now} on {version}, as before")
-            before = _read_effect(claim, self.incomparable.get(attempt.path))
+            before = _read_effect(claim, self.replaced.get((attempt.cell, attempt.stage)))
             if before and before != now:
                 lines.append(f'With the previous inputs, "{label}" was {before} on {name_exactly(attempt.cell)}.')
         return [f"{label}: {'; '.join(changes)}.", *lines] if changes else lines
 
     def _has_earlier_results(self, analysis: Analysis) -> bool:
-        return any(attempt.run_id != self.run_id for attempt in analysis.group.attempts)
+        return not all(map(self._has_measured, analysis.group.attempts))
 
 
 def _read_effect(claim: Claim, attempt: Reading | None) -> str:

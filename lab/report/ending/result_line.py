@@ -10,9 +10,11 @@ from lab.core.markdown import strip_markup
 from lab.core.model import Judgement, Verdict
 from lab.experiment.model import Experiment
 from lab.report import article_claims as article
-from lab.report.analysis import MAX_REASON_CHARS, WORST_FIRST, format_first_sentence
+from lab.report.analysis import MAX_REASON_CHARS, format_first_sentence
+from lab.report.attempts import format_share
 from lab.report.effect_values import read_effect
 from lab.report.versions import describe_gates_in_sentence, format_versions
+from lab.results.pool import WORST_FIRST
 from lab.results.reading import Reading
 from lab.stages import by_name
 from lab.stages.common.values.tables import Entry, Labels
@@ -22,11 +24,13 @@ MAX_ITEMS = 3
 MAX_VALUES_CHARS = 260
 
 
-def describe_result(reading: Reading, claims: Sequence[Claim], experiment: Experiment) -> str:
+def describe_result(
+    reading: Reading, claims: Sequence[Claim], experiment: Experiment, overall: Reading | None = None
+) -> str:
     """Return a sentence with the verdicts, and then one with the finding, so that no value can pass for the result.
 
     For example: ``the quota stage ended with 2 claims held. On 1.34 a quota that forbids BestEffort pods refuses a pod
-    with an empty resources: {}.``
+    with an empty resources: {}.`` ``overall`` also has the earlier attempts, which can contradict such a finding.
     """
     exceptions = [judgement for judgement in reading.judgements if judgement.verdict is not Verdict.HELD]
     exceptions.sort(key=lambda judgement: WORST_FIRST.index(judgement.verdict))
@@ -39,11 +43,23 @@ def describe_result(reading: Reading, claims: Sequence[Claim], experiment: Exper
         counts += f", {warnings} with a warning"
     if article.lacks_pods_for(claims, reading):
         finding = strip_markup(article.describe_other_pods([reading.stage]))
+    elif overall and (objection := _describe_objection(reading, overall)):
+        finding = objection
     elif reading.judgements:
         finding = _state_finding(reading, claims, exceptions)
     else:
         finding = _describe_values(reading, experiment.labels)
     return " ".join(f"the {reading.stage} stage ended with {counts}. {finding}".split())
+
+
+def _describe_objection(reading: Reading, overall: Reading) -> str:
+    """Name the worst verdict of an earlier attempt that this attempt does not have."""
+    own = {judgement.claim: judgement.verdict for judgement in reading.judgements}
+    for judgement in sorted(overall.judgements, key=lambda judgement: WORST_FIRST.index(judgement.verdict)):
+        if WORST_FIRST.index(judgement.verdict) < WORST_FIRST.index(own[judgement.claim]):
+            share = format_share(overall, judgement.claim)
+            return f"With the earlier attempts, claim {judgement.claim} is {judgement.verdict}{share}."
+    return ""
 
 
 def _count_exceptions(exceptions: Sequence[Judgement], total: int) -> str:

@@ -7,11 +7,12 @@ from lab.claims.language import Claim
 from lab.core.formatting import count, join_with_and
 from lab.core.markdown import strip_markup
 from lab.core.model import Verdict
-from lab.report.analysis import WORST_FIRST, Analysis
+from lab.report.analysis import Analysis
 from lab.report.article_claims import has_effect_if_missed
 from lab.report.tables.grids import TERMINAL, Grid, split
 from lab.report.tables.pivot import build_grids
 from lab.report.versions import join_names, name_exactly
+from lab.results.pool import WORST_FIRST
 
 SAME_CAUSE = "the same cause as above"
 
@@ -75,6 +76,8 @@ def build_verdicts_table(analysis: Analysis, *, with_held: bool, with_values: bo
                     if (cell, claim.stage) in shown:
                         reason = reason.replace(cause, SAME_CAUSE)
                     shown.add((cell, claim.stage))
+                if share := analysis.shares[claim.id, cell]:
+                    reason = f", {verdict.lower()}{share}{reason}"
                 versions_by_reason.setdefault(reason, []).append(labels[cell])
         lines = [join_names(versions) + reason for reason, versions in versions_by_reason.items()]
         if lines:

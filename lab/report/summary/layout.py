@@ -9,6 +9,7 @@ from lab.report import article_claims as article
 from lab.report.analysis import PLACEHOLDER, Analysis
 from lab.report.article import remarks as article_remarks
 from lab.report.article import reproduction
+from lab.report.attempts import describe_folders, describe_left_out, describe_shown
 from lab.report.explanations import explain_stage
 from lab.report.kinds import describe_further_kinds
 from lab.report.method import describe_stage_method
@@ -159,6 +160,8 @@ def _lay_out_overview(
     if effects and not is_collapsed:
         yield from verdicts
     yield from failures
+    current = analysis.group.current_attempts
+    yield from _list([*describe_left_out(current), *describe_folders(current)], "soft")
     yield from _say(explain_gates(analysis.group.cells), "soft")
     yield from _say([article_remarks.describe_agreement(analysis)], "comparison")
     yield from _say([article_remarks.describe_method(analysis, cells + further_cells)], "soft comparison")
@@ -175,7 +178,10 @@ def _build_claim_tables(analysis: Analysis) -> Iterator[Block]:
     titles = {claim.id: claim.title for claim in analysis.claims}
     rows = []
     for claim, judgements in analysis.judgements().items():
-        labels = {cell: remarks.VERDICT_LABELS[judgement.verdict] for cell, judgement in judgements.items()}
+        labels = {
+            cell: remarks.VERDICT_LABELS[judgement.verdict] + analysis.shares[claim, cell]
+            for cell, judgement in judgements.items()
+        }
         name = f"{titles.get(claim, 'no longer in CLAIM.md')} (`{claim}`)"
         rows.append((name, [labels.get(cell.name, PLACEHOLDER) for cell in analysis.ordered_cells]))
     grid = Grid.from_rows("Claim", [name_exactly(cell) for cell in analysis.ordered_cells], rows)
@@ -207,6 +213,7 @@ def _lay_out_evidence(analysis: Analysis, answer: Answer, level: int, *, is_firs
         yield from _mark_outdated(analysis, name)
         if name != answering_stage:
             yield from _tell(_list_headlines(analysis, name, answer))
+        yield from _say(describe_shown(comparison.attempts), "soft")
         yield from _say(describe_stage_method(comparison))
         yield from _say(explain_stage(comparison, analysis.labels))
         yield from _lay_out_grids(grids["main"] + grids["explanation"])
@@ -219,7 +226,7 @@ def _lay_out_evidence(analysis: Analysis, answer: Answer, level: int, *, is_firs
         yield LinkedValues(analysis, name)
         if tables := list(_lay_out_grids(grids["diagnostics"])):
             diagnostics += [Paragraph(f"**{title}**"), *_mark_outdated(analysis, name), *tables]
-        for attempt in comparison.attempts:
+        for attempt in (member for result in comparison.attempts for member in result.members):
             inputs = comparison.format_inputs(attempt)
             attempts.append([name, name_exactly(attempt.cell), str(attempt.number), attempt.run_id, inputs])
     yield Heading(level, "Diagnostics")

@@ -11,7 +11,7 @@ from lab.core.markdown import escape_literal
 from lab.report import article_claims as article
 from lab.report.analysis import Analysis
 from lab.report.summary.blocks import Block, Code, Heading, Notes, Paragraph
-from lab.report.versions import name_exactly
+from lab.report.versions import join_names, name_exactly
 from lab.results import archive, recorded, reference
 from lab.results.identity import eviction_threshold, node_setup
 from lab.results.recipe import read_recipe
@@ -21,6 +21,7 @@ from lab.stages.common.values.settings import format_settings
 
 KUBELET_PREFIX = "kubelet/"
 """What the names of the user's kubelet settings start with in a stamp."""
+ONCE = "once on each version"
 NOT_RECORDED = "# The other settings of the node were not recorded."
 
 
@@ -51,11 +52,26 @@ def _name_stages(stages: list[str]) -> str:
 
 
 def _count_measurements(analysis: Analysis) -> Iterator[str]:
-    by_repeats = group_pairs((analysis.stages[name].repeats, name) for name in analysis.measured_stages)
-    if once := by_repeats.get(False):
-        yield f"The lab ran {_name_stages(once)} once on each version."
-    if repeated := by_repeats.get(True):
-        yield f"For {_name_stages(repeated)}, the sections below give the number of repetitions."
+    frequencies = {name: _describe_frequency(analysis.group.tables[name]) for name in analysis.measured_stages}
+    repeated = [name for name in frequencies if analysis.stages[name].repeats]
+    named = [name for name, frequency in frequencies.items() if name not in repeated or frequency != ONCE]
+    for frequency, stages in group_pairs((frequencies[name], name) for name in named).items():
+        yield f"The lab ran {_name_stages(stages)} {frequency}."
+    if set(frequencies.values()) != {ONCE}:
+        yield "Each claim has the worst verdict of the attempts that count."
+    if repeated:
+        scope = "" if all(frequencies[name] == ONCE for name in repeated) else " within an attempt"
+        yield f"For {_name_stages(repeated)}, the sections below give the number of repetitions{scope}."
+
+
+def _describe_frequency(table: StageTable) -> str:
+    """Return, for example, ``3 times on each version`` or ``once on v1.36.5, and twice on v1.37.1``."""
+    by_count = group_pairs((len(result.members), name_exactly(result.cell)) for result in table.attempts)
+    clauses = []
+    for number, names in by_count.items():
+        times = {1: "once", 2: "twice"}.get(number, f"{number} times")
+        clauses.append(f"{times} on {join_names(names) if len(by_count) > 1 else 'each version'}")
+    return ", and ".join(clauses)
 
 
 def list_chosen_thresholds(analysis: Analysis) -> list[str]:

@@ -6,7 +6,6 @@ from lab.core.model import Cell, Verdict
 from lab.report.analysis import Analysis
 from lab.report.article import remarks as article_remarks
 from lab.report.omissions import group_invalid, sort_for_display
-from lab.report.reruns import read_sampling
 from lab.report.versions import name_cells
 from lab.results.choice import format_attempt, get_choice_key
 from lab.results.contrast import get_software
@@ -99,8 +98,8 @@ def list_notes(
             notes.extend(stage.notes(attempt.observation, analysis.labels))
         for name, pod in read_admissions(attempt.raw()).items():
             notes.extend(Note(analysis.labels.get(name, name), text) for text in pod.remarks)
-        if attempt.problem and with_problems:
-            notes.append(f"problem: {attempt.problem}")
+        if attempt.shown.problem and with_problems:
+            notes.append(f"problem: {attempt.shown.problem}")
         for note in (Note("", note) if isinstance(note, str) else note for note in notes):
             cells = by_text.setdefault(_join_lines(note.text), {}).setdefault(_join_lines(note.place), [])
             if attempt.cell not in cells:
@@ -139,7 +138,7 @@ def list_substitutions(analysis: Analysis) -> list[str]:
 def list_facts(analysis: Analysis) -> list[str]:
     """List the environment facts: first those that must match, then the informational ones."""
     by_name = {name: [value] for name, value in analysis.group.facts.items()}
-    for attempt in analysis.group.attempts:
+    for attempt in (member for result in analysis.group.attempts for member in result.members):
         for name, value in attempt.environment.shown.items():
             is_sha256 = len(value) == 64
             text = value[:12] if is_sha256 else _join_lines(value)
@@ -153,12 +152,13 @@ def list_excluded(result_grid: ResultGrid[Reading]) -> list[str]:
     """List excluded attempts and the verdicts that a newer attempt changed, to expose retrying until a claim holds."""
     lines = [f"{reason}: {', '.join(names)}" for reason, names in group_invalid(result_grid).items()]
     chosen = {get_choice_key(attempt): attempt for attempt in result_grid.chosen}
+    originals = {attempt.measurement: attempt for attempt in result_grid.pooled}
     has_own = not all(attempt.is_reference for attempt in result_grid.chosen)
     for attempt in sort_for_display(result_grid.replaced):
         if attempt.is_reference and has_own:
             continue
         name = format_attempt(attempt)
-        successor = chosen.get(get_choice_key(attempt), attempt)
+        successor = originals.get(attempt.measurement) or chosen.get(get_choice_key(attempt), attempt)
         description = "; ".join([name, *_list_changed_verdicts(attempt, successor)])
         lines.append(f"{_explain_replacement(attempt, successor)}: {description}")
     return lines
@@ -169,11 +169,9 @@ def _explain_replacement(old: Reading, new: Reading) -> str:
         return "outdated, and not among the experiment's stages"
     if old is not new and old.measurement == new.measurement:
         return "a copy of another attempt"
-    if read_sampling(old) != read_sampling(new):
-        return "measured with other flags"
     if old.started_unix > new.started_unix:
         return "replaced by an earlier attempt that fits today's files"
-    return "replaced by a newer attempt"
+    return "replaced by a newer attempt with other inputs, or of another release or setup"
 
 
 def _list_changed_verdicts(old: Reading, new: Reading) -> list[str]:

@@ -15,12 +15,12 @@ from lab.results.reading import Reading
 
 def describe_newest_run(analysis: Analysis, grid: ResultGrid[Reading]) -> list[str]:
     """Return sentences about the user's newest run, unless the results of ``analysis`` are all from that run."""
-    attempts = analysis.group.attempts
+    attempts = [result.members[0] for result in analysis.group.attempts]
     newest_valid = max(attempts, key=lambda attempt: attempt.started_unix)
     run_attempts = [attempt for attempt in attempts if attempt.run_id == newest_valid.run_id]
     sentences = []
     subject = "The newest run"
-    stored = (*grid.chosen, *grid.replaced, *grid.invalid)
+    stored = (*grid.pooled, *grid.replaced, *grid.invalid)
     newest = min((attempt for attempt in stored if not (attempt.quick or attempt.is_reference)), key=rank, default=None)
     if newest is not None and not newest.is_counted and newest.run_id != newest_valid.run_id:
         reasons = "; ".join(newest.exclusion_reasons)

@@ -1,0 +1,142 @@
+"""Say on which attempts the verdicts and the tables rest: how many count, which are left out, and where they are."""
+
+from collections import Counter
+from collections.abc import Callable, Iterator, Sequence
+
+from lab.core.blame import Blame
+from lab.core.formatting import count, group_pairs, join_with_and
+from lab.core.model import Judgement, Verdict
+from lab.report.versions import join_names, name_exactly
+from lab.results.reading import Reading
+
+MAX_FOLDERS = 3
+MORE_TIME = "If a step only needs more time, raise its `deadline_s`."
+STILL_COUNTS = "An attempt counts until you move its folder out of the results."
+_NO_PASS = (Verdict.FALSIFIED, Verdict.UNKNOWN)
+
+Locate = Callable[[Reading], str]
+
+
+def locate_in_results(attempt: Reading) -> str:
+    """Return an attempt's folder for a report, which must have no path of this machine."""
+    return attempt.location
+
+
+def format_share(result: Reading, claim: str) -> str:
+    """Return what follows a claim's verdict, as in ``falsified in 1 of 12``. It is empty for a single attempt."""
+    tally = result.tallies.get(claim)
+    if len(result.members) == 1 or not (tally and tally.counted):
+        return ""
+    return f" in {len(tally.deciding)} of {len(tally.counted)}"
+
+
+def format_reason(result: Reading, judgement: Judgement) -> str:
+    """Return the reason of a verdict for a format without other places for the attempts, such as JUnit."""
+    tally = result.tallies.get(judgement.claim)
+    if tally is None or len(result.members) == 1:
+        return judgement.reason
+    clauses = [judgement.reason]
+    if share := format_share(result, judgement.claim):
+        clauses.append(f"{judgement.verdict.lower()}{share} attempts")
+    for blame, number in Counter(tally.left_out).items():
+        clauses.append(f"{count(number, 'attempt')} left out, because {blame.value}")
+    return "; ".join(clauses)
+
+
+def list_deciding(result: Reading, claim: str) -> Sequence[Reading]:
+    """Return the user's stored attempts that keep a claim from passing."""
+    tally = result.tallies.get(claim)
+    return tally.deciding if tally and tally.verdict in _NO_PASS and _can_be_moved(result) else ()
+
+
+def _can_be_moved(result: Reading) -> bool:
+    return result.is_counted and not result.is_reference
+
+
+def name_folders(attempts: Sequence[Reading], locate: Locate = locate_in_results) -> str:
+    """Name the folders of the newest attempts in Markdown, and count the others."""
+    names = [f"`{locate(attempt)}`" for attempt in attempts[:MAX_FOLDERS]]
+    if len(attempts) > MAX_FOLDERS:
+        names.append(f"{len(attempts) - MAX_FOLDERS} more, which `lab judge` lists")
+    return join_with_and(names)
+
+
+def describe_folders(results: Sequence[Reading], locate: Locate = locate_in_results) -> list[str]:
+    """Return lines such as ``Falsified in `upstream-v1.37.1/steps/0001-7c1e09ab`: `race`.``, and then what to do."""
+    lines = []
+    for result in results:
+        pairs = []
+        for judgement in result.judgements:
+            if attempts := list_deciding(result, judgement.claim):
+                lead = f"{judgement.verdict.capitalize()} in {name_folders(attempts, locate)}"
+                pairs.append((lead, f"`{judgement.claim}`"))
+        lines += [f"{lead}: {', '.join(claims)}." for lead, claims in group_pairs(pairs).items()]
+        named = {attempt.path for claim in result.tallies for attempt in list_deciding(result, claim)}
+        if failed := [attempt for attempt in _list_failed(result) if attempt.path not in named]:
+            lines.append(f"The stage `{result.stage}` failed in {name_folders(failed, locate)}.")
+    blames = {attempt.blame for result in results for attempt in _list_failed(result)}
+    advice = f"{MORE_TIME} {STILL_COUNTS}" if Blame.UNFINISHED_STEP in blames else STILL_COUNTS
+    return [*lines, advice] if lines else []
+
+
+def _list_failed(result: Reading) -> list[Reading]:
+    return [attempt for attempt in result.members if attempt.problem and attempt.counts and _can_be_moved(result)]
+
+
+def describe_left_out(results: Sequence[Reading]) -> list[str]:
+    """Return lines such as ``Left out on v1.37.1: 1 of 3 attempts of `steps`, because the machine was busy…``."""
+    texts = [(text, name_exactly(result.cell)) for result in results for text in _describe_left_out(result)]
+    return [f"Left out on {join_names(versions)}: {text}." for text, versions in group_pairs(texts).items()]
+
+
+def _describe_left_out(result: Reading) -> Iterator[str]:
+    if len(result.members) == 1:
+        # The reason of its verdict has the cause.
+        return
+    counts = {claim: Counter(tally.left_out) for claim, tally in result.tallies.items()}
+    pairs = [(entry, f"`{claim}`") for claim, by_blame in counts.items() for entry in by_blame.items()]
+    for (blame, number), claims in group_pairs(pairs).items():
+        scope = "" if len(claims) == len(counts) else f" for {', '.join(claims)}"
+        yield f"{number} of {len(result.members)} attempts of `{result.stage}`{scope}, because {blame.value}"
+    named = {blame for (blame, _), _ in pairs}
+    for cause, number in Counter(attempt.blame for attempt in result.members if not attempt.counts).items():
+        if cause and cause not in named:
+            attempts = f"{number} of {len(result.members)} attempts"
+            yield f"the failure of `{result.stage}` in {attempts}, because {cause.value}"
+
+
+def describe_shown(results: Sequence[Reading], locate: Locate = locate_in_results) -> list[str]:
+    """Say for each version with several attempts which one has the values that a stage's tables and charts show."""
+    return [
+        f"On {name_exactly(result.cell)}, the values of `{result.stage}` are those of `{locate(result)}`, "
+        f"{_explain_choice(result)}."
+        for result in results
+        if len(result.members) > 1
+    ]
+
+
+def _explain_choice(result: Reading) -> str:
+    shown = result.shown
+    others = [attempt for attempt in result.members if attempt.stamp.digest == shown.stamp.digest]
+    flags = "" if len(others) == len(result.members) else " with the same flags"
+    if len(others) == 1:
+        return f"the only attempt{flags} as the table"
+    if shown.falsifies:
+        return f"the newest that falsified a claim, of {len(others)} attempts{flags}"
+    return f"the newest {'' if shown is others[0] else 'complete one '}of {len(others)} attempts{flags}"
+
+
+def describe_changed_verdicts(own: Reading, result: Reading) -> list[str]:
+    """Return both verdicts of each claim whose verdict in one run is not the ``result`` with the earlier attempts."""
+    version = name_exactly(own.cell)
+    overall = {judgement.claim: judgement.verdict for judgement in result.judgements}
+    pairs = []
+    for judgement in own.judgements:
+        if (verdict := overall[judgement.claim]) is not judgement.verdict:
+            text = f"{judgement.verdict} in this run, but {verdict}{format_share(result, judgement.claim)} with the"
+            cause = f" In this run: {judgement.reason}." if judgement.verdict is Verdict.UNKNOWN else ""
+            pairs.append((f"{text} earlier attempts.{cause}", judgement.claim))
+    lines = [f"{', '.join(claims)} on {version}: {text}" for text, claims in group_pairs(pairs).items()]
+    if own.problem and own.problem != result.problem and not any(own.problem in line for line in lines):
+        lines.append(f"In this run, the stage {own.stage} failed on {version}: {own.problem}")
+    return lines
