@@ -33,7 +33,7 @@ from lab.nodes.host import (
     read_connected_s,
     wait_until,
 )
-lazy from lab.nodes.known_hosts import trust_known_hosts
+lazy from lab.nodes.known_hosts import KnownHost
 
 log = logging.getLogger(__name__)
 # paramiko logs a traceback for every refused connection to a booting node. It also raises these errors.
@@ -127,20 +127,13 @@ def known_address(folder: Path, host: str, port: int, login: KeyPair, host_key: 
     return address
 
 
-def _build_client(address: Address) -> paramiko.SSHClient:
-    """Return an unconnected client that accepts only the known host keys, unless the address is exempt."""
-    client = paramiko.SSHClient()
-    if not address.checks_host_key:
-        client.set_missing_host_key_policy(paramiko.AutoAddPolicy())
-        return client
-    trust_known_hosts(client, address.other_known_hosts or [str(address.known_hosts or "~/.ssh/known_hosts")])
-    return client
-
-
 def _log_in(client: paramiko.SSHClient, address: Address, sock: socket.socket) -> None:
     """Raise LoginRefused if the server refuses the login. paramiko reports that as it does a reset or a timeout."""
     started_s = time.monotonic()
     refused_keys = []
+    files = address.other_known_hosts or [str(address.known_hosts or "~/.ssh/known_hosts")]
+    known_host = KnownHost(address.host_key_alias or address.known_as, files)
+    client.set_missing_host_key_policy(known_host if address.checks_host_key else paramiko.AutoAddPolicy())
 
     def is_in_time() -> bool:
         return time.monotonic() - started_s < CONNECT_S
@@ -150,6 +143,10 @@ def _log_in(client: paramiko.SSHClient, address: Address, sock: socket.socket) -
         return transport is not None and transport.is_active() and is_in_time()
 
     class Transport(paramiko.Transport):
+        def start_client(self, event: threading.Event | None = None, timeout: float | None = None) -> None:
+            known_host.prefer_known_types(self)
+            super().start_client(event, timeout)
+
         def auth_publickey(self, username: str, key: paramiko.PKey, event: threading.Event | None = None) -> list[str]:
             try:
                 return super().auth_publickey(username, key, event)
@@ -174,7 +171,7 @@ def _connect_client(
 ) -> None:
     keys = [str(address.identity)] if address.identity else address.other_identities
     client.connect(
-        # With a socket, the name and port only select the host key.
+        # With a socket, the name and port only appear in the errors about a host key.
         address.host_key_alias or address.host,
         22 if address.host_key_alias else address.port,
         address.user,
@@ -220,16 +217,17 @@ class SshHost:
             self._wait_booted()
             self._wait_booted = None
         address = self.address
-        client = _build_client(address)
+        client = paramiko.SSHClient()
         try:
             self._socket = self._open_socket()
             _log_in(client, address, self._socket)
             self._client = client
             self._get_transport().set_keepalive(10)
         except paramiko.BadHostKeyException as error:
+            advice = "" if address.known_hosts else ". If you have reinstalled it, `ssh` says how to replace its key"
             raise NodeError(
                 f"{self.name} at {address.known_as}: host key mismatch. This may be a different machine or a "
-                "man-in-the-middle attack; nothing was sent"
+                f"man-in-the-middle attack; nothing was sent{advice}"
             ) from error
         except LoginRefused as error:
             raise LoginRefused(f"{self.name} at {address.known_as}: {error}") from error

@@ -34,6 +34,7 @@ class Sshd(paramiko.ServerInterface):
 
     def __init__(self):
         self.host_key = KeyPair.make()
+        self.other_host_keys: list[paramiko.PKey] = []
         self.login = KeyPair.make()
         self.answers: dict[str, Answer] = {}
         self.received: list[Received] = []
@@ -92,7 +93,8 @@ def serving():
         def handle(self):
             transport = paramiko.Transport(self.request)
             sshd.transports.append(transport)
-            transport.add_server_key(load_key(sshd.host_key))
+            for key in (load_key(sshd.host_key), *sshd.other_host_keys):
+                transport.add_server_key(key)
             transport.start_server(Event(), sshd)
             transport.join()
 
