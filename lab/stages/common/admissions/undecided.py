@@ -72,7 +72,7 @@ def find_candidates(stage: StagePods, experiment: Experiment) -> dict[str, str]:
 def _pair(obj: Resident, subject: Resident) -> Candidates:
     """Yield the namespace that brings an object together with what it would affect, if only one of them names any."""
     if bool(obj.written) != bool(subject.written):
-        yield obj.written or subject.written, f"{obj.title} reaches {subject.title}"
+        yield obj.written or subject.written, f"{obj.title} applies to {subject.title}"
 
 
 def _find_referenced(layout: StageLayout) -> Candidates:
@@ -143,11 +143,11 @@ def _find_selected(layout: StageLayout, admission: Sequence[Policy]) -> Candidat
         for name in (*named, *policy.list_selected_names()):
             is_selected = policy.selects(policies.get_labels(name, written))
             if is_selected != policy.selects(in_lab):
-                yield name, f"{policy.title} {'judges' if is_selected else 'does not judge'} {subject.title}"
+                yield name, f"{policy.title} {'applies to' if is_selected else 'does not apply to'} {subject.title}"
             elif is_selected and any(map(policy.evaluates_label, written.get(name, ()))):
-                yield name, f"{policy.title} reads its labels when it judges {subject.title}"
+                yield name, f"{policy.title} reads that namespace's labels to validate {subject.title}"
         for name in _list_compared_names(policy, named):
-            yield name, f"{policy.title} reads that name when it judges {subject.title}"
+            yield name, f"{policy.title} reads that name to validate {subject.title}"
 
 
 def _list_compared_names(policy: Policy, named: Sequence[str]) -> list[str]:
@@ -204,4 +204,4 @@ def _find_patched_account(layout: StageLayout) -> Candidates:
     if is_patched and not any((obj.kind, obj.name) == ("ServiceAccount", "default") for obj in layout.objects):
         for pod in layout.pods:
             if pod.written:
-                yield pod.written, f"the patch of ServiceAccount default reaches {pod.title}"
+                yield pod.written, f"the patch of ServiceAccount default affects {pod.title}"
