@@ -40,7 +40,7 @@ def try_pod(
         ),
     ] = "",
     namespace: Annotated[
-        str | None, typer.Option("--namespace", "-n", help="Only this namespace, and pods without one.")
+        str | None, typer.Option("--namespace", "-n", help="Only this namespace, and pods without a namespace.")
     ] = None,
     render: RenderOption = False,
     download: DownloadOption = False,
@@ -123,7 +123,7 @@ def try_pod(
 ) -> int:
     """Check your manifests on several versions: every object, then the pods.
 
-    The API server of each version validates every object in a dry run. One pod of each workload then runs on a real node,
+    Each version's API server validates every object in a dry run. One pod of each workload then runs on a real node,
     under the LimitRanges, quotas, Pod Security labels, RuntimeClasses and PriorityClasses of the input.
 
     Examples:

@@ -203,7 +203,7 @@ def _iter_advice(answer: PodAnswer) -> Iterator[str]:
     if needed := [indication.needed_s or 0 for indication in answer.assessment.awaited]:
         watch = answer.watch
         steps = math.floor(max(*needed, watch.duration_s + watch.extended_s, watch.limit_s) / DURATION_STEP_S) + 1
-        yield f"--duration {steps * DURATION_STEP_S} decides that."
+        yield f"--duration {steps * DURATION_STEP_S} watches long enough to tell."
     if _list_thrashing(answer.watch, answer.name):
         yield "Add --find-limit to test higher limits."
     elif answer.watch.find_growth(answer.name):

@@ -244,7 +244,7 @@ def _list_notes(sections: Sequence[Section], rounds: Mapping[str, Round]) -> lis
     *others, last = rounds
     notes = []
     if others:
-        text = f"A row without a version is that of {last}, and {' and '.join(others)} differed by no more than noise."
+        text = f"A row without a version describes {last}, and {' and '.join(others)} differed by no more than noise."
         notes.append(TableLine(text, "dim"))
     good = [section for section in sections if section.answers[last].assessment.is_good]
     idle = [section.title for section in good if rounds[last].list_idle(section.answers[last].name)]

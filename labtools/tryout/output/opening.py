@@ -19,7 +19,7 @@ from labtools.tryout.output.pod_changes import PodChanges
 from labtools.unjudged.exclusions import Exclusions
 
 NOT_RUN = "The lab has not run the pods' own programs and probes: --real-images does that."
-NOT_WATCHED = "The outcome is that of this watch, without traffic. The pods' shutdown and cgroups were not compared."
+NOT_WATCHED = "The pods were watched without traffic. Their shutdown and cgroups were not compared."
 
 
 def announce(verdict: CheckVerdict) -> None:

@@ -184,12 +184,12 @@ def test_an_oom_kill_names_the_pods_limit_and_the_volume(show):
 
 def test_a_probe_comes_with_a_duration_that_outlasts_it(show):
     for name, kill_s in {"wrong-port": 12 * 8, "unused": 120 + 3 * 10}.items():
-        assert int(re.search(r"--duration (\d+) decides", " ".join(show(name)[1].split()))[1]) > kill_s
+        assert int(re.search(r"--duration (\d+) watches", " ".join(show(name)[1].split()))[1]) > kill_s
 
 
 def test_a_watch_that_could_go_on_advises_only_a_duration_beyond_its_limit(show):
     raw = {**RAW, "extension.json": json.dumps({"seconds": 0, "limit_s": 300})}
-    assert "--duration 310 decides" in " ".join(show("unused", raws=(raw,))[1].split())
+    assert "--duration 310 watches" in " ".join(show("unused", raws=(raw,))[1].split())
 
 
 def test_only_a_server_that_served_nothing_but_probes_is_idle():
