@@ -139,7 +139,7 @@ def _check_disturbance(claim: Claim, walk: Walk, judgement: Judgement, evidence:
         cause = f"{disturbance.cause}, which changes the values but not this verdict"
         return [Doubt(kind=DoubtKind.DISTURBANCE, cause=cause, withholds=False)] if disturbance.is_severe else []
     always_passes = {judgement.verdict, *verdicts} <= {Verdict.HELD, Verdict.MISSED}
-    cause = f"{disturbance.cause}, which can decide this claim"
+    cause = f"{disturbance.cause}, which can change this verdict"
     return [Doubt(kind=DoubtKind.DISTURBANCE, cause=cause, remedy=disturbance.remedy, withholds=not always_passes)]
 
 
