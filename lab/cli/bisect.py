@@ -172,7 +172,7 @@ class _Judge:
         if differences := contrast(first, reading, self._lab.experiment).environment:
             raise NodeError(
                 f"the search stopped, because the nodes of {first.cell.label} and {reading.cell.label} differ in "
-                f"{', '.join(differences)}, which can decide the verdict. Correct what any warning above names, "
+                f"{', '.join(differences)}, which can change the verdict. Correct what any warning above names, "
                 f"measure both with `lab run --versions {first.cell.version},{reading.cell.version}`, and search again"
             )
 
