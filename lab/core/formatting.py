@@ -72,7 +72,7 @@ def format_mib(size_bytes: float) -> str:
 
 def format_gib(size_bytes: float) -> str:
     """Format the memory of a machine."""
-    return f"{size_bytes / (1 << 30):.1f} GiB"
+    return f"{format_number(size_bytes / (1 << 30), decimals=1)} GiB"
 
 
 def group_pairs[K, V](pairs: Iterable[tuple[K, V]]) -> dict[K, list[V]]:
@@ -91,7 +91,7 @@ def join_with_and(texts: Sequence[str]) -> str:
 
 def format_size(size_mib: float, unit: str = " MiB") -> str:
     """Return a measured size, such as ``183 MiB`` or ``2.8 MiB``."""
-    return f"{size_mib:.0f}{unit}" if round(size_mib, 1) >= 10 else f"{size_mib:.1f}{unit}"
+    return format_number(size_mib, decimals=0 if round(size_mib, 1) >= 10 else 1) + unit
 
 
 def wrap(text: str, width: int, indent: str = "", hang: int = 0) -> list[str]:

@@ -9,6 +9,7 @@ from lab.core.model import Cell, UsageError
 from lab.report.article_claims import ran_article_pods
 from lab.report.published import Point, Points, Published, read_published
 from lab.results.tables import StageTable
+from lab.stages.common.values.tables import CPU_RATIO
 
 PATH = BUNDLED / "results" / "published.toml"
 NOTHING = Published(name="", cells={}, inputs={}, pod_digests={})
@@ -68,7 +69,7 @@ def build_view(points: Points) -> Mapping[str, Any]:
 
 def compute_ratio(points: Points) -> float | None:
     """Return the published CPU ratio, or else the quotient of the two published medians."""
-    if ratios := list_numbers(points, "cpu", "cpu-emp", "CPU against the first pod"):
+    if ratios := list_numbers(points, "cpu", "cpu-emp", CPU_RATIO):
         return ratios[0]
     received = list_numbers(points, "cpu", "cpu-emp", "CPU received")
     control = list_numbers(points, "cpu", "cpu-ctl", "CPU received")
@@ -81,9 +82,3 @@ def list_numbers(points: Points, stage: str, pod: str, quantity: str) -> list[fl
     """Return the published numbers of a quantity."""
     values = points.get((stage, pod, quantity), ())
     return [value for value in values if not isinstance(value, str)]
-
-
-def format_range(numbers: list[float], template: str) -> str:
-    """Format the smallest and the largest number, or just one if they read the same."""
-    ends = [template.format(min(numbers)), template.format(max(numbers))]
-    return " to ".join(dict.fromkeys(ends))

@@ -9,7 +9,7 @@ import statistics
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
-from lab.core.formatting import MIB, count, format_mib, join_with_and
+from lab.core.formatting import MIB, count, format_mib, format_number, join_with_and
 from lab.kubernetes.node_facts import parse_node_facts
 from lab.parsers.node import NodeSnapshot
 from lab.report import article_claims as article
@@ -128,7 +128,7 @@ def _explain_cpu(shares: Shares, attempt: Reading, labels: Labels) -> Iterator[s
         result = _explain_prediction(prediction, shares.cpus)
         received = statistics.median(group_cores(shares)[name])
         sentence = f"{_name_pods([name], labels)} {qos}, so {own_weight} competed with {rival_weight}: {result}"
-        yield f"{sentence[0].upper()}{sentence[1:]}, and it received {received:.3f}."
+        yield f"{sentence[0].upper()}{sentence[1:]}, and it received {format_number(received, decimals=3)}."
 
 
 def _name_weight(cgroup: str, weight: str | None) -> str:
@@ -139,18 +139,18 @@ def _name_weight(cgroup: str, weight: str | None) -> str:
 
 def _explain_prediction(prediction: Prediction, cpus: int) -> str:
     """Return a clause with the predicted cores, and what bounds them."""
-    share = f"{prediction.by_weight:.3f} of {count(cpus, 'core')}"
+    share = f"{format_number(prediction.by_weight, decimals=3)} of {count(cpus, 'core')}"
     available = max(prediction.by_weight, prediction.left_by_neighbour)
     if prediction.cores == prediction.by_weight:
         return f"the weights alone give it {share}"
     if available == prediction.by_weight:
         offer = f"the weights would allow it {share}"
     else:
-        offer = f"the weights would give it {share}, and the neighbour leaves it {available:g}"
+        offer = f"the weights would give it {share}, and the neighbour leaves it {format_number(available)}"
     if prediction.cores == available:
         return offer
     if prediction.limit < prediction.processes:
-        return f"{offer}, but its CPU limit is {prediction.limit:g}"
+        return f"{offer}, but its CPU limit is {format_number(prediction.limit, digits=6)}"
     subject = "its one busy process" if prediction.processes == 1 else f"its {prediction.processes} busy processes"
     return f"{offer}, but {subject} can use only {prediction.processes}"
 

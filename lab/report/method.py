@@ -14,8 +14,8 @@ from lab.core.formatting import count, join_with_and
 from lab.core.model import Raw
 from lab.manifest.workloads import get_mapping
 from lab.parsers.lines import filter_by_kind, parse_records
-from lab.report.article_values import format_range
 from lab.results.tables import StageTable
+from lab.stages.common.values.tables import WHOLE
 from lab.stages.cpu.observation import Shares, ValidWindow, group_cores, select_valid
 from lab.stages.eviction.observation import Evictions
 from lab.stages.eviction.repetition import Repetition
@@ -34,7 +34,7 @@ def describe_stage_method(table: StageTable) -> list[str]:
 
 def _format_amount(numbers: Sequence[float], singular: str, plural: str = "") -> str:
     """Return, for example, ``1 CPU`` or ``2 to 4 CPUs``. A unit such as ``MiB`` needs no ``plural``."""
-    amount = format_range(list(numbers), "{:.0f}")
+    amount = WHOLE.format(numbers)
     return f"{amount} {singular if amount == '1' else plural or singular}"
 
 
@@ -71,7 +71,7 @@ def _describe_cpu(attempts: Sequence[tuple[Shares, Raw]]) -> Iterator[str]:
         return
     cpus = _format_amount([shares.cpus for shares, _ in attempts], "CPU", "CPUs")
     own = _format_amount([load.pod_processes for load in loads], "busy process", "busy processes")
-    competing = format_range([load.neighbour_processes for load in loads], "{:.0f}")
+    competing = WHOLE.format([load.neighbour_processes for load in loads])
     yield f"On a node with {cpus}, one pod at a time ran {own} next to a neighbour pod that ran {competing}."
     has_several = any(shares.further for shares, _ in attempts)
     if has_several:

@@ -22,9 +22,19 @@ from lab.stages import qos_class
 from lab.stages.common.collecting import inside, snapshot
 from lab.stages.common.collecting.context import POD_START_S, StageContext
 from lab.stages.common.contract import Options, Stage
-from lab.stages.common.values.declarations import Collection, Field, Record, Scalar
+from lab.stages.common.values.declarations import SETTING, Collection, Field, Record, Value
 from lab.stages.common.values.pod_values import CGROUP, POD, PODS, convert_file
-from lab.stages.common.values.tables import UNKNOWN, Entry, Labels, Table, TableSubject, Tone, format_known, label_pods
+from lab.stages.common.values.tables import (
+    UNKNOWN,
+    Entry,
+    Labels,
+    Table,
+    TableSubject,
+    Tone,
+    format_known,
+    format_measured,
+    label_pods,
+)
 
 ALL_PODS = "kubepods.slice"
 
@@ -120,7 +130,7 @@ def tables(node: NodeSnapshot, labels: Labels) -> list[Table]:
             score = format_known(container.oom_score)
             scores.append(Entry(row, score, "oom_score", subject=TableSubject(name, "oom_score")))
         for value in POD.list_table_values(pod):
-            text = format_with_unit(value.value, value.unit)
+            text = format_measured(value)
             from_inside.append(Entry((label, value.quantity), text, subject=TableSubject(name, value.quantity)))
     weights = []
     for name in sorted(node.parents):
@@ -152,7 +162,7 @@ def _iter_files(
         file = value.label
         is_default = file in defaults and cgroup.files[file] in (None, *defaults[file])
         depends_on_class = file in FILES and (owner == "pod" or file not in COMPARED)
-        text = format_with_unit(value.value, value.unit)
+        text = format_measured(value)
         subject = TableSubject(pod, value.quantity)
         yield Entry(row, text, file, tone if depends_on_class else "", is_default, subject=subject)
 
@@ -160,14 +170,7 @@ def _iter_files(
 def format_file(file: str, cgroup: ObservedCgroup) -> str:
     """Format the value of a cgroup file, in CPUs or MiB where that applies."""
     value, unit = convert_file(file, cgroup.files[file])
-    return format_with_unit(value, unit)
-
-
-def format_with_unit(value: Scalar, unit: str) -> str:
-    """Format a value and its unit for a table, such as ``256 MiB``. None becomes ``unknown``."""
-    if value is None or not unit:
-        return format_known(value)
-    return f"{format_known(value)} {unit.replace('CPUs', 'CPU')}"
+    return format_measured(Value(pod="", quantity=file, value=value, unit=unit, rule=SETTING))
 
 
 def notes(node: NodeSnapshot, labels: Labels) -> list[str]:

@@ -4,6 +4,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from fractions import Fraction
 from typing import Any, Literal, NamedTuple
 
+from lab.core.formatting import format_number
 from lab.rules.defaults import (
     COMPUTE,
     PodResources,
@@ -63,7 +64,7 @@ def describe_constraint(constraint: Constraint, notation: Notation) -> str:
     if constraint.key in ("min", "max"):
         bound = notation.format(constraint.resource, constraint.value)
     else:
-        bound = f"{float(constraint.value):g}"
+        bound = format_number(float(constraint.value), digits=6)
     return f"LimitRange {constraint.limit_range} sets a {constraint.key} of {bound} per {constraint.level}"
 
 
@@ -89,7 +90,7 @@ def _check(constraint: Constraint, resources: Requirements, notation: Notation) 
             return f"no {title} limit"
         ratio = limit / request
         if ratio > constraint.value:
-            return f"a {title} limit of {float(ratio):g} times its request"
+            return f"a {title} limit of {format_number(float(ratio), digits=6)} times its request"
         return ""
     is_min = constraint.key == "min"
     if is_min and request is None:

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator, Sequence
 
-from lab.core.formatting import count, format_gib, format_mib
+from lab.core.formatting import count, format_gib, format_mib, format_percent
 from lab.core.texts import printable
 from lab.manifest.workloads import Workload
 from lab.rules.cgroups import LINEAR
@@ -10,7 +10,7 @@ from lab.terminal import console
 from labtools.cluster.client import ClusterReader
 from labtools.why.live import Candidate, CgroupComparison, LiveReport, add_node_evidence, inspect_pod
 from labtools.why.selection import PodSelection
-from labtools.why.tree import format_value
+from labtools.why.tree import format_pair
 
 SHOWN_CANDIDATES = 10
 
@@ -74,10 +74,10 @@ def _format_rows(entry: CgroupComparison) -> Iterator[list[str]]:
     for file, computed in entry.computed.items():
         actual = entry.actual[file]
         mark = "" if actual in (None, computed) else "≠"
-        yield [f"  {file}", format_value(file, computed), format_value(file, actual), mark]
+        yield [f"  {file}", *format_pair(file, computed, actual), mark]
     if throttling := entry.throttling:
         share = throttling.throttled_periods / throttling.periods
-        yield ["  CPU throttled", "", f"{share:.1%} of {throttling.periods} periods"]
+        yield ["  CPU throttled", "", f"{format_percent(share)} of {throttling.periods} periods"]
     if entry.oom_events:
         yield ["  OOM kills", "", str(entry.oom_events)]
     yield ["  working set", "", _format_size(entry.working_set_bytes)]

@@ -4,6 +4,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime
 
+from lab.core.formatting import format_percent
 from lab.core.model import ParseError
 from lab.core.version import parse_minor
 from lab.manifest.workloads import Object, get_mapping
@@ -235,7 +236,7 @@ def _read_throttling(entry: CgroupComparison, pod: str) -> Incident | None:
         kind=IncidentKind.THROTTLING,
         pod=pod,
         container=entry.container,
-        reason=f"{share:.1%} of {throttling.periods} periods",
+        reason=f"{format_percent(share)} of {throttling.periods} periods",
         message=f"It waits at its limit of {limit}. Raise or remove the CPU limit if that makes it too slow.",
     )
 

@@ -5,7 +5,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from fractions import Fraction
 from typing import Any
 
-from lab.core.formatting import MIB
+from lab.core.formatting import MIB, format_number
 from lab.manifest.workloads import get_mapping
 from lab.rules.defaults import PodLevelDefaults, PodResources, apply_defaults
 from labtools.admission.notation import Notation, get_name, is_in_bytes, iter_titled, iter_written
@@ -38,7 +38,7 @@ def _describe_unit_mistake(name: str, kind: str, size: Fraction, written: str) -
     match = _WITHOUT_BYTE_UNIT.fullmatch(written)
     if match is None:
         return ""
-    text = f"the {name} {kind} of {written} is {float(size):.10g} bytes"
+    text = f"the {name} {kind} of {written} is {format_number(float(size), digits=10)} bytes"
     if name == "memory" and kind == "limit":
         text += ", too little to start a container"
     return f"{text}; use a unit such as Mi or Gi, as in {match[1]}Mi"

@@ -27,7 +27,7 @@ from labtools.why.inventory import PodRecord
 from labtools.why.limit_ranger import AddedDefault
 from labtools.why.mistakes import find_blank_quantities
 from labtools.why.reasons import Reason
-from labtools.why.tree import OOM_GROUP, build_rows, contradicts, format_value
+from labtools.why.tree import OOM_GROUP, build_rows, contradicts, format_pair, format_value
 
 SHOWN_PARTS = 3
 """The number of containers that a reason lists without --details."""
@@ -257,10 +257,10 @@ def show_tree(
         differs = len(set(values)) > 1
         cells = []
         for tree, computed in zip(trees, computed_trees, strict=True):
-            text = printable(format_value(file, tree.value(row.key)))
-            cell = Text(text, "yellow" if differs else "")
+            text, expected = format_pair(file, tree.value(row.key), computed.value(row.key) if computed else None)
+            cell = Text(printable(text), "yellow" if differs else "")
             if computed and contradicts(computed, tree, row.key):
-                cell.append(f" (`lab why`: {format_value(file, computed.value(row.key))})", "red")
+                cell.append(f" (`lab why`: {expected})", "red")
             cells.append(cell)
         if note is None:
             remark = Text("≠" if differs else "", "yellow")

@@ -7,6 +7,7 @@ from typing import Any
 
 from lab.claims.expressions import evaluate_expression
 from lab.claims.language import Claim, evaluate_effect
+from lab.core.formatting import format_percent
 from lab.core.model import Cell
 from lab.report import article_claims as article
 from lab.report import article_values
@@ -87,7 +88,7 @@ def _compare_effect(claim: Claim, cell: Cell, view: Mapping[str, Any], outcome: 
 
 def _compare_ratio(measured: object, published: float | None, outcome: FindingOutcome) -> FindingOutcome:
     if published is not None:
-        outcome = replace(outcome, published=f"{published:.1%}")
+        outcome = replace(outcome, published=format_percent(published))
     if not isinstance(measured, int | float):
         return outcome
     agrees = None if published is None else is_near(measured, published)

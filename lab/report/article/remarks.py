@@ -13,6 +13,7 @@ from lab.report.article.findings import SHARE_NOISE, TOLERANCE, FindingRow, list
 from lab.report.versions import name_cells
 from lab.results.contrast import get_parameters
 from lab.results.reading import Reading
+from lab.stages.common.values.tables import PERCENTAGE
 
 RULE = (
     f"A share of CPU agrees if it is off the article's by at most {TOLERANCE:.0%} of the larger number, "
@@ -88,7 +89,7 @@ def describe_same_miss(analysis: Analysis, claim: Claim) -> str:
             ratios.append(view["ratio"])
     if not ratios:
         return ""
-    return f"The article missed the same prediction: it measured {article_values.format_range(ratios, '{:.1%}')}."
+    return f"The article missed the same prediction: it measured {PERCENTAGE.format(ratios)}."
 
 
 def _describe_setup(analysis: Analysis, findings: Sequence[FindingRow]) -> str:

@@ -1,10 +1,11 @@
 """One value on both sides of a comparison, and whether it has changed."""
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace
+from functools import partial
 from statistics import median
 
-from lab.core.formatting import MIB, choose_digits, format_number
+from lab.core.formatting import MIB, choose_digits, format_number, format_percent
 from lab.core.model import JSON
 from lab.report.changes.sides import Description
 from lab.report.changes.subjects import NODE, Subject
@@ -12,6 +13,7 @@ from lab.report.published import Key, Point, parse_point
 from lab.responses.differences import CLASS_SUBJECT, Difference, Direction, Impact
 from lab.rules.cgroups import counts_bytes
 from lab.stages.common.values.declarations import EXACT, SETTING, Rule
+from lab.stages.common.values.tables import CPU_RATIO
 
 REFUSED = "refused"
 """The declared response to a request that the API server has rejected."""
@@ -205,24 +207,20 @@ def format_sides(a: Sequence[Point], b: Sequence[Point], unit: str, subject: str
         a, b, unit = list(map(_to_mib, a)), list(map(_to_mib, b)), "MiB"
     medians = {median(numbers) for numbers in map(get_numbers, (a, b)) if numbers}
     between = [sum(medians) / 2] if len(medians) == 2 else []
-    return _format_points(a, unit, between), _format_points(b, unit, between)
+    write = format_percent if label == CPU_RATIO else partial(format_number, digits=choose_digits(unit))
+    old, new = (_format_points(points, unit, partial(write, thresholds=between)) for points in (a, b))
+    return old, new
 
 
 def _to_mib(size: Point) -> Point:
     return size if isinstance(size, str) and not size.isdecimal() else float(size) / MIB
 
 
-def _format_points(points: Sequence[Point], unit: str, thresholds: Sequence[float]) -> str:
+def _format_points(points: Sequence[Point], unit: str, write: Callable[[float], str]) -> str:
     """Format a single value, distinct strings, or the median and range."""
-
-    def write(point: Point) -> str:
-        if isinstance(point, str):
-            return point
-        return format_number(point, digits=choose_digits(unit), thresholds=thresholds)
-
     numbers = get_numbers(points)
     if len(set(points)) == 1 or not numbers:
-        text = ", ".join(map(write, dict.fromkeys(points)))
+        text = ", ".join(point if isinstance(point, str) else write(point) for point in dict.fromkeys(points))
     else:
         ends = dict.fromkeys([write(min(numbers)), write(max(numbers))])
         text = " to ".join(ends)

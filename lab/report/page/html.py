@@ -10,8 +10,9 @@ import jinja2
 from markdown_it import MarkdownIt
 from markupsafe import Markup
 
+from lab.claims.language import NOT_MEASURED
 from lab.core import markdown
-from lab.report.analysis import PLACEHOLDER, Analysis, format_value
+from lab.report.analysis import PLACEHOLDER, Analysis
 from lab.report.frames import list_values
 from lab.report.opening import format_title
 from lab.report.summary import pictures
@@ -23,6 +24,7 @@ from lab.results.grid import ResultGrid
 from lab.results.reading import Reading
 from lab.results.store import Attempt
 from lab.results.tables import StageTable
+from lab.stages.common.values.tables import split_measured
 
 MAX_LINE_CHARS = 1500
 PLAIN_SIGNS = str.maketrans({"✅": "✓", "❌": "✗", "⚠": "~", "\ufe0f": "", "❓": "?"})
@@ -133,12 +135,14 @@ def build_values_table(
     quoting = values["source"].isin([line for attempt in comparison.attempts for line in _list_patch_answers(attempt)])
     values.loc[quoting, "source"] = ""
     values = values[~(quoting & (values["label"] == "message"))]
+    names = ("cell", "value", "unit", "label", "rule", "source")
     table = []
     for (pod, quantity), rows in values.groupby(["pod", "quantity"], sort=False):
         columns: dict[str, list[LinkedValue]] = {cell: [] for cell in attempts}
-        for cell, value, unit, source in zip(rows["cell"], rows["value"], rows["unit"], rows["source"], strict=True):
+        for cell, value, unit, label, rule, source in zip(*(rows[name] for name in names), strict=True):
+            text, shown_unit = (NOT_MEASURED, unit) if value is None else split_measured(value, unit, label, rule)
             anchor = raw.add(attempts[cell], str(source))
-            columns[cell].append(LinkedValue(text=format_value(value), unit=unit, anchor=anchor))
+            columns[cell].append(LinkedValue(text=text, unit=shown_unit, anchor=anchor))
         table.append((analysis.labels.get(str(pod), str(pod)), str(quantity), list(columns.values())))
     return table
 

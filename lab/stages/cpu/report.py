@@ -8,6 +8,7 @@ from lab.core.formatting import count, format_number
 from lab.rules import cgroups
 from lab.stages.common.other_work.contention import summarize_load
 from lab.stages.common.values.tables import (
+    CPU_RATIO,
     HUNDREDTHS,
     PERCENTAGE,
     THOUSANDTHS,
@@ -114,7 +115,7 @@ def _name_cores(pod: str) -> TableSubject:
 
 
 def _name_ratio(pod: str) -> TableSubject:
-    return TableSubject(pod, "CPU against the first pod", PERCENTAGE)
+    return TableSubject(pod, CPU_RATIO, PERCENTAGE)
 
 
 def _measure_share(value: float, notation: Notation, unit: str = "") -> Measurement:
@@ -217,7 +218,8 @@ def _describe_misses(shares: Shares, labels: Labels) -> Iterator[str]:
         prediction = predict(shares, name)
         if prediction and not prediction.is_near(received := statistics.median(cores)):
             subject = f'the pod "{labels.get(name, name)}"'
-            yield f"{subject} received {received:.3f} cores, which is not near the predicted {prediction.cores:.3f}"
+            cores, predicted = (format_number(number, decimals=3) for number in (received, prediction.cores))
+            yield f"{subject} received {cores} cores, which is not near the predicted {predicted}"
 
 
 def _describe_idle(shares: Shares) -> str:

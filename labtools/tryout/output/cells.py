@@ -4,7 +4,7 @@ from collections import Counter
 from collections.abc import Hashable, Sequence
 from dataclasses import dataclass
 
-from lab.core.formatting import format_size
+from lab.core.formatting import format_number, format_size
 from lab.parsers.starvation import Starvation
 from lab.rules.expected import INIT, REGULAR_CONTAINER
 from lab.rules.quantities import parse_quantity
@@ -113,11 +113,11 @@ def _choose_label(pod: WatchedPod, name: str, assessment: Assessment) -> str:
 def _measure_readiness(pod: WatchedPod) -> MeasuredCell:
     if pod.ready_s is None:
         return MeasuredCell()
-    return MeasuredCell(f"{pod.ready_s:.0f}s", True, pod.ready_s)
+    return MeasuredCell(f"{format_number(pod.ready_s, decimals=0)}s", True, pod.ready_s)
 
 
 def _compare_peak(usage: Usage) -> MeasuredCell:
-    limit = f"{usage.limit_mib:g}Mi" if usage.limit_mib else "-"
+    limit = f"{format_number(usage.limit_mib, digits=6)}Mi" if usage.limit_mib else "-"
     if usage.peak_mib is None:
         return MeasuredCell(f"{NOT_MEASURED}/{limit}", usage.limit_mib)
     bound = "" if usage.is_exact else "≥"
@@ -141,7 +141,7 @@ def _measure_stop(pod: WatchedPod, name: str) -> MeasuredCell:
         return MeasuredCell.from_text(NOT_MEASURED)
     if stop.was_killed or stop.is_oom_killed:
         return MeasuredCell.from_text("killed")
-    return MeasuredCell(f"{stop.end_s:.1f}s", stop.exit_code, stop.end_s)
+    return MeasuredCell(f"{format_number(stop.end_s, decimals=1)}s", stop.exit_code, stop.end_s)
 
 
 def list_pod_details(pod: WatchedPod, mark: str) -> dict[str, MeasuredCell]:
@@ -149,7 +149,7 @@ def list_pod_details(pod: WatchedPod, mark: str) -> dict[str, MeasuredCell]:
     ready = MeasuredCell()
     if pod.ready_s is not None:
         place = _mark_starvation(pod.slow_start) if pod.ready_s >= NOISE else ""
-        ready = MeasuredCell(f"{pod.ready_s:.0f} s{place}", (True, place), pod.ready_s)
+        ready = MeasuredCell(f"{format_number(pod.ready_s, decimals=0)} s{place}", (True, place), pod.ready_s)
     return {
         f"ready after{mark}": ready,
         f"shutdown{mark}": _measure_shutdown(pod.shutdown) if pod.shutdown else MeasuredCell(),
@@ -166,12 +166,14 @@ def _mark_starvation(starvation: Starvation | None) -> str:
 def _measure_shutdown(end: Shutdown) -> MeasuredCell:
     place = _mark_starvation(end.starvation) if shutdown.is_uncertain(end) else ""
     if not end.has_ended:
-        return MeasuredCell(f"not over after {end.wait_s:.0f} s{place}", (False, place))
+        return MeasuredCell(f"not over after {format_number(end.wait_s, decimals=0)} s{place}", (False, place))
     if not end.containers:
         return MeasuredCell()
     if end.duration_s is None:
         return MeasuredCell.from_text("not measured")
-    return MeasuredCell(f"{end.duration_s:.1f} s of {end.grace_s} s{place}", (True, place), end.duration_s)
+    return MeasuredCell(
+        f"{format_number(end.duration_s, decimals=1)} s of {end.grace_s} s{place}", (True, place), end.duration_s
+    )
 
 
 def _measure_lost_readiness(end: Shutdown) -> MeasuredCell:
@@ -180,7 +182,7 @@ def _measure_lost_readiness(end: Shutdown) -> MeasuredCell:
         return MeasuredCell()
     if end.unready_s is None:
         return MeasuredCell.from_text("stayed ready")
-    return MeasuredCell(f"lost after {end.unready_s:.0f} s", False, end.unready_s)
+    return MeasuredCell(f"lost after {format_number(end.unready_s, decimals=0)} s", False, end.unready_s)
 
 
 def list_container_details(watch: Round, pod_name: str, name: str, mark: str) -> dict[str, MeasuredCell]:
@@ -192,7 +194,7 @@ def list_container_details(watch: Round, pod_name: str, name: str, mark: str) ->
     pod = watch.pods[pod_name]
     container = pod.containers[name]
     # The runtime does not always keep the times of an instance, so a missing one is no difference.
-    run_time = "" if container.run_s is None else f"{container.run_s:.2f} s"
+    run_time = "" if container.run_s is None else f"{format_number(container.run_s, decimals=2)} s"
     cells = {
         "ready": MeasuredCell.from_text(_READY[container.ready]),
         "restarts": MeasuredCell.from_text(str(container.restarts)),

@@ -2,7 +2,7 @@
 
 from collections.abc import Mapping, Sequence
 
-from lab.core.formatting import MIB, format_gib, group_pairs
+from lab.core.formatting import MIB, format_gib, format_number, group_pairs
 from lab.core.model import EXIT_OK, EXIT_UNKNOWN, combine_exit_codes
 from lab.core.texts import printable
 from lab.manifest.pods import make_pod_name
@@ -93,7 +93,7 @@ def _show_cpu(workloads: Sequence[Workload], readings: Sequence[Reading]) -> int
                 row.append("not measured")
                 code = EXIT_UNKNOWN
             else:
-                row.append(f"{cores:.2f} cores")
+                row.append(f"{format_number(cores, decimals=2)} cores")
         rows.append(row)
     versions = [run.cell.version for run in readings]
     console.show_table(["CPU next to a busy neighbour", *versions], rows)

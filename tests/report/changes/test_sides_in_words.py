@@ -16,6 +16,7 @@ from lab.report.changes.quantities import format_sides
         ([18940000.0], [0], "", "cpu_stat throttled_usec", ("18,940,000", "0")),
         ([512], [256], "", "log memory_max", ("512", "256")),
         ([1.125], [2.0], "CPUs", "cpu.max", ("1.125 CPUs", "2 CPUs")),
+        ([0.1077], [1.027], "", "CPU against the first pod", ("10.8%", "102.7%")),
         ([1.04, 2.5, 3.333], [7.0, 7.0001], "s", "run_s", ("2.5 (1.04 to 3.33) s", "7 s")),
     ],
 )

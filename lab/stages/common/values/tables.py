@@ -5,10 +5,10 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Literal
 
-from lab.core.formatting import MIB, format_number, format_percent, format_setting
+from lab.core.formatting import MIB, choose_digits, format_number, format_percent
 from lab.core.reads import Read
 from lab.rules.cgroups import counts_bytes
-from lab.stages.common.values.declarations import Scalar, Value
+from lab.stages.common.values.declarations import Rule, Scalar, Value
 
 Labels = Mapping[str, str]
 """The label that reports show for each pod, by pod name. Reports list the pods in the order of this mapping."""
@@ -29,6 +29,8 @@ of the terminal output and the plots.
 """
 UNKNOWN = "unknown"
 """The text of a value that was not measured."""
+CPU_RATIO = "CPU against the first pod"
+"""The name of a fraction that people read as a percentage."""
 _UNIT = re.compile(r"(?<=\d) (CPU|MiB|cores)$")
 """Matches the unit in a text such as ``0.5 CPU``. It is removed before a comparison with the article's numbers."""
 
@@ -226,24 +228,25 @@ def format_known(value: object) -> str:
     return str(value)
 
 
-def convert_bytes(value: Scalar, unit: str, label: str) -> tuple[Scalar, str]:
-    """Return a value and its unit, in MiB if its label, such as ``memory_stat file``, names bytes in a cgroup file."""
+def split_measured(value: Scalar, unit: str, label: str, rule: Rule) -> tuple[str, str]:
+    """Return the figure and the unit in which people read a value. ``label`` is its name, such as ``memory_stat file``.
+
+    >>> split_measured("216145920", "", "memory_current", Rule())
+    ('206', 'MiB')
+    """
     if not unit and str(value).isdecimal() and counts_bytes(label.split()):
-        return int(str(value)) / MIB, "MiB"
-    return value, unit
-
-
-def format_with_unit(value: Scalar, unit: str, *, is_setting: bool) -> str:
-    """Format a value and its unit for a table, such as ``256 MiB``. None becomes ``unknown``."""
-    unit = unit.replace("CPUs", "CPU")
-    if is_setting and isinstance(value, float):
-        return format_setting(value, unit)
-    return f"{format_known(value)} {unit}" if unit and value is not None else format_known(value)
+        value, unit = int(str(value)) / MIB, "MiB"
+    if not isinstance(value, float):
+        return format_known(value), unit
+    if label == CPU_RATIO:
+        return format_percent(value), unit
+    return format_number(value, digits=choose_digits(unit), thresholds=[round(value)] if rule.is_setting else []), unit
 
 
 def format_measured(value: Value) -> str:
-    """Format a declared value for a table, with bytes in MiB."""
-    return format_with_unit(*convert_bytes(value.value, value.unit, value.label), is_setting=value.rule.is_setting)
+    """Format a value and its unit for a table, such as ``256 MiB``. None becomes ``unknown``."""
+    figure, unit = split_measured(value.value, value.unit, value.label, value.rule)
+    return f"{figure} {unit.replace('CPUs', 'CPU')}" if unit and value.value is not None else figure
 
 
 def format_range(samples: Sequence[float | None], notation: Notation = TENTHS) -> str:
