@@ -53,7 +53,8 @@ def time_run(folder: Path, parallel: int) -> float:
     print(f"--parallel {parallel}: {seconds:.0f} s, {repeated} repeated windows")
     for reading in read_all(Store(results).attempts(), history.read(folder / "CLAIM.md")):
         assert reading.view is not None
-        ratios = sorted(a / b for a, b in zip(reading.view["empty_all"], reading.view["control_all"], strict=True))
+        control, *_, empty = (pod["all"] for pod in reading.view["pods"].values())
+        ratios = sorted(a / b for a, b in zip(empty, control, strict=True))
         print(f"  {reading.cell.label}: {reading.view['ratio']:.3f} ({ratios[0]:.3f} to {ratios[-1]:.3f})", flush=True)
     return seconds
 

@@ -47,7 +47,7 @@ def iter_leaves(view, path=()):
     if isinstance(view, dict):
         for key, child in list_members(view).items():
             yield from iter_leaves(child, (*path, key))
-    elif path and path[-1] in ("runs", "orders", "spared", "rankings", "held", "all", "control_all", "empty_all"):
+    elif path and path[-1] in ("runs", "orders", "spared", "rankings", "held", "all"):
         for index, child in enumerate(view or ()):
             yield from iter_leaves(child, (*path, index))
     elif view not in (None, "", [], ()):

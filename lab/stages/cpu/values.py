@@ -97,10 +97,8 @@ RECORD = Record[Shares](
         Alias(Collection("neighbours", ROUND, _select_rounds, "neighbour")),
         # Without the name of a neighbour, a claim reads the values beside the first one.
         Alias(Include(ROUND, lambda shares: shares)),
-        # The names of earlier releases.
+        # The claims that earlier releases shipped read these names.
         Alias(Field("control", lambda shares: _compute_median(_read_cores(shares, 0)))),
-        Alias(Field("control_all", lambda shares: _read_cores(shares, 0))),
         Alias(Field("empty", lambda shares: _compute_median(_read_cores(shares, -1)))),
-        Alias(Field("empty_all", lambda shares: _read_cores(shares, -1))),
     ]
 )
