@@ -16,6 +16,8 @@ class Program:
 
     name: str
     path: Path
+    digest: str
+    """The SHA-256 of the file, or of all files of the module, because Go can embed any of them."""
 
     @classmethod
     def find(cls, folder: Path, name: str) -> Program:
@@ -35,20 +37,21 @@ class Program:
             problem = f"it is not executable: chmod +x {path}"
         if problem:
             raise UsageError(f"node.program: {path}: {problem}")
-        return cls(name=name, path=path)
+        return cls(name=name, path=path, digest=_compute_digest(path))
 
     @property
     def is_module(self) -> bool:
         """Whether the program is a Go module, which must be built."""
         return is_dir(self.path)
 
-    def digest(self) -> str:
-        """Return the SHA-256 of the file, or of all files of the module, because Go can embed any of them."""
-        if not self.is_module:
-            return compute_sha256(self.path)
-        checksums = {}
-        for path in sorted(self.path.rglob("*")):
-            if is_file(path):
-                name = path.relative_to(self.path).as_posix()
-                checksums[name] = compute_sha256(path)
-        return sha256_json(checksums)
+    def require_unchanged(self) -> None:
+        """Raise UsageError if the program has been edited or removed since the experiment was loaded."""
+        if not exists(self.path) or _compute_digest(self.path) != self.digest:
+            raise UsageError(f"node.program: {self.path} has changed since this run started; start the run again")
+
+
+def _compute_digest(path: Path) -> str:
+    if not is_dir(path):
+        return compute_sha256(path)
+    files = filter(is_file, sorted(path.rglob("*")))
+    return sha256_json({file.relative_to(path).as_posix(): compute_sha256(file) for file in files})

@@ -19,16 +19,18 @@ def add_upgrade_steps(experiment: Experiment, path: Sequence[str]) -> Experiment
     """
     originals = [name for name in experiment.pods if not experiment.cases[name].static]
     cases = dict(experiment.cases)
+    copied = {}
     steps: list[dict[str, Any]] = [{"name": "start", "apply": list(experiment.pods)}]
     for number, (old, new) in enumerate(itertools.pairwise(path), start=1):
         order = ("apiserver", "kubelet") if _is_upgrade(old, new) else ("kubelet", "apiserver")
         for component in order:
-            copies = {f"{name}-{number}-{component}": cases[name] for name in originals}
-            for name, case in copies.items():
-                cases[name] = structs.replace(case, name=name)
+            copies = {f"{name}-{number}-{component}": name for name in originals}
+            copied |= copies
+            for name, original in copies.items():
+                cases[name] = structs.replace(cases[original], name=name)
             steps.append({"name": f"{number} {component}", "upgrade": {component: new}})
             steps.append({"name": f"{number} {component}, new pods", "apply": list(copies)})
-    return replace(experiment, cases=cases, step_tables=steps)
+    return replace(experiment, cases=cases, originals=copied, step_tables=steps)
 
 
 def recover_path(steps: Sequence[Mapping[str, Any]], cell: Cell) -> list[str]:

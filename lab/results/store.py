@@ -43,6 +43,8 @@ FORMAT = 3
 """The version of the format in which new attempts are stored. Older formats remain readable."""
 SOURCES = "sources"
 """The key in ``Attempt.extra`` for the hash of the experiment's ``manifests/``."""
+ARCHIVES = "archives"
+"""The key in ``Attempt.extra`` for the size and modification time of each image archive; absent before lab 0.22."""
 REVISION = "revision"
 """The key in ``Attempt.extra`` for a counter of the lab's changes, which the ``version`` of each stage has replaced."""
 FROZEN_REVISION = 16

@@ -1,6 +1,5 @@
 """Distribute a run over Dask workers: each task calls `lab run` for one Kubernetes version with its feature gates."""
 
-import hashlib
 import io
 import json
 import os
@@ -15,7 +14,9 @@ from typing import Any
 from filelock import FileLock
 
 from lab.core.files import write_atomically
-from lab.core.model import EXIT_BUG, EXIT_OK, JSON, Cell, CleanupError, NodeError, combine_exit_codes
+from lab.core.model import EXIT_BUG, EXIT_OK, JSON, Cell, CleanupError, NodeError, UsageError, combine_exit_codes
+from lab.core.presence import is_file
+from lab.experiment.model import Experiment
 from lab.results.importing import plan_import, store_offers
 from lab.results.reading import read_all
 from lab.results.store import Store
@@ -42,10 +43,7 @@ def run_on_dask(address: str, plan: Plan, lab: Lab, on_failure: OnFailure) -> in
     """Measure each Kubernetes version of the plan on a Dask worker, import the results, and return an exit code."""
     from dask.distributed import Client, as_completed
 
-    names = ["CLAIM.md", "manifests"]
-    if lab.experiment.program:
-        names.append(lab.experiment.program.name)
-    experiment = _pack(lab.experiment.folder, *names)
+    experiment = _pack(lab.experiment.folder, *_list_sent_files(lab.experiment))
     codes = [EXIT_OK]
     try:
         cluster = Client(address)  # type: ignore[no-untyped-call]
@@ -55,11 +53,29 @@ def run_on_dask(address: str, plan: Plan, lab: Lab, on_failure: OnFailure) -> in
         cells_by_task = {}
         for cell in plan.cells:
             args = plan.list_arguments(cell)
-            task = client.submit(measure_on_worker, experiment, args, pure=False, retries=1)
+            task = client.submit(measure_on_worker, experiment, args, plan.run_id, pure=False, retries=1)
             cells_by_task[task] = cell
         for task in as_completed(cells_by_task):  # type: ignore[no-untyped-call]
             codes.append(_receive_results(task, cells_by_task[task], plan, lab, on_failure))
     return combine_exit_codes(codes)
+
+
+def _list_sent_files(experiment: Experiment) -> list[str]:
+    """Return the files that a worker needs, relative to the experiment's folder. Raise UsageError for one outside."""
+    names = ["CLAIM.md", *(f"manifests/{name}" for name in _list_files(experiment.folder / "manifests"))]
+    if program := experiment.program:
+        module = [f"{program.name}/{name}" for name in _list_files(program.path)]
+        names += module if program.is_module else [program.name]
+    if experiment.dry_runs and not experiment.dry_runs.error:
+        names.append(str(experiment.get_settings("dry-run").manifest))
+    for name in names:
+        if os.path.isabs(name) or os.path.normpath(name).startswith("../"):
+            raise UsageError(f"--dask: workers get only the experiment's folder, so name {name} by a path within it")
+    return list(dict.fromkeys(map(os.path.normpath, names)))
+
+
+def _list_files(folder: Path) -> list[Path]:
+    return [path.relative_to(folder) for path in sorted(folder.rglob("*")) if is_file(path)]
 
 
 def _receive_results(task: Any, cell: Cell, plan: Plan, lab: Lab, on_failure: OnFailure) -> int:
@@ -93,15 +109,13 @@ def _receive_results(task: Any, cell: Cell, plan: Plan, lab: Lab, on_failure: On
     return EXIT_OK
 
 
-def measure_on_worker(experiment: bytes, args: list[str]) -> tuple[bytes, str]:
+def measure_on_worker(experiment: bytes, args: list[str], run_id: str) -> tuple[bytes, str]:
     """Run `lab run` with ``args`` on a Dask worker. ``experiment`` is the experiment's folder as a tar.gz archive.
 
     Return a pair. The first item is the results folder as a tar.gz archive. The second item is the end of the log if
     `lab run` failed to clean up (for example, to delete its node), and otherwise an empty string.
     """
     failed_build = Path(tempfile.gettempdir()) / "lab-cell.failed-build.json"
-    # The archive's header has the time at which its run packed it. Workers of earlier releases take no third argument.
-    run_id = hashlib.sha256(experiment).hexdigest()
     with (
         tempfile.TemporaryDirectory(prefix="lab-cell-") as name,
         FileLock(Path(tempfile.gettempdir()) / "lab-cell.lock"),
@@ -146,7 +160,7 @@ def _read_json(file: Path) -> JSON:
 
 def _pack(folder: Path, *names: str) -> bytes:
     out = io.BytesIO()
-    with tarfile.open(fileobj=out, mode="w:gz") as tar:
+    with tarfile.open(fileobj=out, mode="w:gz", dereference=True) as tar:
         for name in names:
             tar.add(folder / name, name)
     return out.getvalue()

@@ -21,6 +21,10 @@ class Images(Protocol):
         """The digest of each image, by its reference."""
 
     @property
+    def archives(self) -> Mapping[str, tuple[int, int]]:
+        """The size and modification time of each archive, by the reference of its image."""
+
+    @property
     def files(self) -> Mapping[str, Path]:
         """The local files to copy to a node so that it can import the images, by their path on the node."""
 

@@ -92,12 +92,12 @@ def collect(ctx: StageContext) -> None:
     placed = ctx.experiment.placement.pods
     by_namespace = group_pairs((placed.get(name, QUOTA_NAMESPACE), name) for name in names) or {QUOTA_NAMESPACE: []}
     own_namespaces = [namespace for namespace in by_namespace if namespace != QUOTA_NAMESPACE]
-    kubectl.apply(ctx.experiment.render("quota-namespace"), field_manager=EXEMPT)
+    kubectl.apply(ctx.render("quota-namespace"), field_manager=EXEMPT)
     has_default = has_default_quota(ctx.experiment.unplaced or ctx.experiment)
     with _borrow_namespaces(ctx, own_namespaces):
         if has_default:
             for namespace in by_namespace:
-                kubectl.apply(_render_quota(ctx.experiment, namespace), field_manager=EXEMPT)
+                kubectl.apply(_place_quota(ctx.render("quota"), namespace), field_manager=EXEMPT)
         ctx.apply_objects(STAGE, **POD_OVERRIDES)
         selected = [DEFAULT_QUOTA] if has_default and has_only_default_quota(ctx.experiment) else []
         if not selected:
@@ -131,7 +131,7 @@ def _borrow_namespaces(ctx: StageContext, namespaces: Sequence[str]) -> Iterator
         for namespace in namespaces:
             ctx.kubectl.call("delete", "resourcequotas", "--all", "-n", namespace, repeatable=True)
 
-    manifests = ctx.experiment.render_stage("quota", **POD_OVERRIDES).values()
+    manifests = [ctx.render(name, **POD_OVERRIDES) for name in ctx.experiment.select_objects("quota")]
     namespace_setup.create_namespaces(ctx.kubectl, manifests, namespaces)
     for namespace in namespaces:
         if earlier := [name for name in ctx.list_pods(namespace) if name in ctx.experiment.pods]:
@@ -162,9 +162,8 @@ def _load_objects(manifest: str) -> list[JSON]:
     return [obj for document in load_documents(manifest) for obj in _list_items(document)]
 
 
-def _render_quota(experiment: Experiment, namespace: str) -> str:
-    """Render ``quota.yaml.j2`` in a namespace of the pods, even if the template names another one or none."""
-    manifest = experiment.render("quota")
+def _place_quota(manifest: str, namespace: str) -> str:
+    """Put the rendered ``quota.yaml.j2`` in a namespace of the pods, even if the template names another one or none."""
     objects = _load_objects(manifest)
     if all(obj["metadata"].get("namespace") == namespace for obj in objects):
         return manifest

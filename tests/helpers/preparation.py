@@ -20,6 +20,6 @@ def prepare_with(fetch):
 def build_context(cluster, experiment, save, stage="class", **fields):
     """Return the context of an attempt whose pods are judged as they were written."""
     gate = AdmissionGate({})
+    fields = {"params": {}, "progress": print, "stamped": by_name[stage].hash_inputs(experiment), **fields}
     experiment = placement.place(by_name[stage], experiment)
-    fields = {"params": {}, "progress": print, **fields}
     return StageContext(cluster=cluster, experiment=experiment, save=save, seed=0, gate=gate, **fields)

@@ -81,19 +81,14 @@ def worker(tmp_path, monkeypatch):
     """Return a function that measures on a worker, where ``run`` replaces `lab run` and returns its exit code."""
     monkeypatch.setattr(tempfile, "tempdir", str(tmp_path))
 
-    archives = {}
-
     def measure(run, run_id="run"):
-        with patch("time.time", lambda: 1_800_000_000 + len(archives)):
-            archive = archives.setdefault(run_id, dask_workers._pack(tmp_path))
-
         def start(argv, **options):
             Path(argv[argv.index("--results") + 1]).mkdir()
             with patch.dict(os.environ, options["env"]):
                 return subprocess.CompletedProcess(argv, run(argv), stderr="the last lines")
 
         monkeypatch.setattr(subprocess, "run", start)
-        return dask_workers.measure_on_worker(archive, [])
+        return dask_workers.measure_on_worker(dask_workers._pack(tmp_path), [], run_id)
 
     return measure
 

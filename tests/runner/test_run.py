@@ -259,7 +259,7 @@ def test_the_cells_of_a_killed_run_delete_their_nodes(lab, notes, is_local):
 
 def test_the_stamp_changes_with_the_digest_of_an_image(lab, monkeypatch):
     def compute_stamp(digest):
-        monkeypatch.setattr(lab.preparation, "fetch_images", lambda *_: Mock(digests={"app:1": digest}))
+        monkeypatch.setattr(lab.preparation, "fetch_images", lambda *_: Mock(digests={"app:1": digest}, archives={}))
         return lab.compute_stamp(by_name["class"], NEW, Options())
 
     assert compute_stamp("a" * 64) == compute_stamp("a" * 64) != compute_stamp("b" * 64)

@@ -28,14 +28,16 @@ subjects: [{{apiGroup: rbac.authorization.k8s.io, kind: User, name: "system:node
 
 def ensure_executable(program: Program, cache: Path, progress: Callable[[str], None]) -> Path:
     """Return the executable. A Go module is built and cached by source digest; failure raises UsageError."""
+    program.require_unchanged()
     if not program.is_module:
         return program.path
-    target = cache / "programs" / f"{program.path.name}-{program.digest()[:12]}"
+    target = cache / "programs" / f"{program.path.name}-{program.digest[:12]}"
     target.parent.mkdir(parents=True, exist_ok=True)
     with FileLock(f"{target}.lock"):
         if not target.exists():
             partial = target.with_suffix(".new")
             _build_module(program, partial, cache, progress)
+            program.require_unchanged()
             partial.rename(target)
     return target
 
@@ -58,6 +60,9 @@ def _build_module(program: Program, target: Path, cache: Path, progress: Callabl
 
 def start_program(program: Program, cluster: Cluster) -> None:
     """Start the program and wait for its readiness notification. On failure, raise NodeError with the log tail."""
+    if not program.is_module:
+        # The file has been uploaded by now. A module was checked when it was built.
+        program.require_unchanged()
     cluster.kubectl.apply(BINDING)
     host = cluster.node.host
     argv = (

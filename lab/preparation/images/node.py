@@ -29,6 +29,11 @@ class NodeImages:
         return {str(image.reference): image.digest for image in self.images}
 
     @property
+    def archives(self) -> dict[str, tuple[int, int]]:
+        """The size and modification time of each archive, by the reference of its image."""
+        return {str(image.reference): image.archive for image in self.images if image.archive}
+
+    @property
     def files(self) -> dict[str, Path]:
         """The blobs by their path on the node. A layer of several images is listed once."""
         files = {}

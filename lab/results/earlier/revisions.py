@@ -1,7 +1,7 @@
 """What the stamps of earlier releases do not say.
 
 Until release 0.20, a change in how the lab measures raised its *revision*, which every attempt records. The revision is
-now frozen, and such a change raises the ``version`` of a stage. So nothing is ever added to this module.
+now frozen, and such a change raises the ``version`` of a stage.
 """
 
 from lab.core.model import JSON, Stamp, sha256_text
@@ -9,7 +9,7 @@ from lab.experiment.cases import HELPERS
 from lab.experiment.model import Experiment
 from lab.experiment.templates import TEMPLATES
 from lab.results import recorded
-from lab.results.store import FROZEN_REVISION, REVISION, SOURCES, Attempt
+from lab.results.store import ARCHIVES, FROZEN_REVISION, REVISION, SOURCES, Attempt
 from lab.stages.common.admissions.records import ADMISSION_PREFIX
 
 _ARTICLE_STAGES = ("class", "kernel", "quota", "cpu", "eviction", "eviction-priority")
@@ -17,8 +17,6 @@ _FIRST_WITH_SAME_ARTICLE_STAGES = 12
 """Since this revision, those stages have measured pods from templates as they do today."""
 _COMPARED_PODS = "stages/cpu.compare"
 _FIRST_REVISION_BY_KEY = {"neighbour's busy": 10, "namespaces": 15, "namespace": 16, "workloads": 16}
-_SOURCES_BY_RUN = {"20261221T063500Z-4796": "e5b736f7d3b25d238431d9dbb8fc22d23ef38f2a921f98df1510c44f5ee5582f"}
-"""Release 0.2.0 shipped this run without the hash of its ``manifests/``, which are rendered differently today."""
 _SHIPPED_POD_TEMPLATE = "f2337382a0be5c40143a194837c185a370c7cf87bafee0e6b10374ca7ed556e5"
 """The hash of the bundled ``pod.yaml.j2``."""
 
@@ -30,9 +28,9 @@ def find_revision(attempt: Attempt) -> int:
     return 2 if SOURCES in attempt.extra else 1
 
 
-def find_sources(attempt: Attempt) -> str:
-    """Return the hash that ``manifests/`` had for an attempt, or an empty string if it is unknown."""
-    return str(attempt.extra.get(SOURCES) or _SOURCES_BY_RUN.get(attempt.run_id, ""))
+def predates_places(attempt: Attempt) -> bool:
+    """Return whether an attempt's release left out of its stamp which pods lie outside the default namespace."""
+    return ARCHIVES not in attempt.extra
 
 
 def find_unstamped_settings(attempt: Attempt) -> JSON:

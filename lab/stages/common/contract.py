@@ -84,7 +84,10 @@ class Stage[ObservationT = Any](StagePods):
     scripts: tuple[str, ...]
     """The files of ``node-scripts/`` that the stage runs. Their hashes are stored with each result."""
     manifests: Callable[[Experiment], dict[str, str]]
-    """Returns the YAML of everything that the stage applies, by name. A hash of each text is stored with the result."""
+    """Returns the YAML of everything that the stage applies, by name. A hash of each text is stored with the result.
+
+    ``StageContext.render`` refuses any other case.
+    """
     collect: Callable[[StageContext], None]
     """Measures on the node and saves the raw output. No other function of a stage does I/O."""
     parse: Callable[[Raw], ObservationT]
@@ -211,10 +214,7 @@ class Stage[ObservationT = Any](StagePods):
         """
         if self not in experiment.stage_inputs:
             experiment.stage_inputs[self] = self._hash_loaded_files(experiment)
-        inputs = dict(experiment.stage_inputs[self])
-        if program := experiment.program:
-            inputs[f"program/{program.name}"] = program.digest()
-        return inputs
+        return dict(experiment.stage_inputs[self])
 
     def _hash_loaded_files(self, experiment: Experiment) -> dict[str, Any]:
         manifests = self.manifests(experiment)
@@ -228,6 +228,8 @@ class Stage[ObservationT = Any](StagePods):
             inputs["kernel_parameters"] = " ".join(parameters)
         if experiment.node.contention:
             inputs["contention"] = True
+        if program := experiment.program:
+            inputs[f"program/{program.name}"] = program.digest
         return inputs
 
     def list_settings(self, experiment: Experiment) -> dict[str, Any]:

@@ -95,7 +95,7 @@ def _start_static_pod(ctx: StageContext, name: str) -> None:
 def _write_static_pod(ctx: StageContext, name: str, namespace: str) -> None:
     """Write the manifest and wait for the mirror pod."""
     path = _locate_manifest(ctx, name)
-    manifest = ctx.experiment.render(name)
+    manifest = ctx.render(name)
     put_texts(ctx.host, {path: (manifest, 0o600)})
 
     def read_mirror() -> Status:

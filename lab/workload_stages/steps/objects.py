@@ -4,10 +4,11 @@ from collections.abc import Sequence
 from contextlib import suppress
 
 from lab.core.model import JSON, CommandError
+from lab.experiment.namespaces import select_deleted
 from lab.experiment.schema import NAMESPACE
 from lab.kubernetes.client.kubectl import choose_apply_flags, parse_object
 from lab.kubernetes.client.status import read_status
-from lab.manifest.documents import dump_documents
+from lab.manifest.documents import dump_documents, load_documents
 from lab.nodes.host import Completed, Deadline
 from lab.stages.common.admissions.exemptions import exempt
 from lab.stages.common.collecting.context import POD_STOP_S, StageContext, poll
@@ -15,15 +16,13 @@ from lab.stages.common.collecting.context import POD_STOP_S, StageContext, poll
 
 def apply_namespaces(ctx: StageContext, names: Sequence[str]) -> list[Completed]:
     """Apply the Namespaces among the named cases, which the other objects of the same step may need."""
-    documents = [
-        obj for name in names if name not in ctx.experiment.pods for obj in ctx.experiment.load_documents(name)
-    ]
+    documents = [obj for name in names if name not in ctx.experiment.pods for obj in load_documents(ctx.render(name))]
     return _apply(ctx, [obj for obj in documents if obj["kind"] == "Namespace"])
 
 
 def apply_others(ctx: StageContext, name: str) -> list[Completed]:
     """Apply the objects of a case, except its Namespace."""
-    return _apply(ctx, [obj for obj in ctx.experiment.load_documents(name) if obj["kind"] != "Namespace"])
+    return _apply(ctx, [obj for obj in load_documents(ctx.render(name)) if obj["kind"] != "Namespace"])
 
 
 def _apply(ctx: StageContext, objects: Sequence[JSON]) -> list[Completed]:
@@ -35,7 +34,7 @@ def _apply(ctx: StageContext, objects: Sequence[JSON]) -> list[Completed]:
 
 def delete(ctx: StageContext, name: str, *, until_gone: bool) -> Completed:
     """Delete the objects of a case. ``until_gone`` says whether to wait for the end of a Namespace."""
-    objects = ctx.experiment.list_deleted([name])
+    objects = select_deleted(load_documents(ctx.render(name)))
     is_namespace = objects[0]["kind"] == "Namespace"
     flags = ["--ignore-not-found", "--wait=false"] if is_namespace else ["--ignore-not-found"]
     manifest = dump_documents(objects)

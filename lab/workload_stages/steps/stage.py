@@ -62,7 +62,7 @@ def _run_steps(ctx: StageContext) -> None:
     steps = ctx.experiment.steps
     written = [strip_step(table) for table in ctx.experiment.step_tables]
     ctx.save("plan.json", json.dumps({"steps": written}) + "\n")
-    ctx.kubectl.apply(ctx.experiment.render("namespace"), field_manager=EXEMPT)
+    ctx.kubectl.apply(ctx.render("namespace"), field_manager=EXEMPT)
     # Pods left by an earlier stage would conflict with the first step, or take room on the node.
     ctx.delete_pods(list(ctx.list_pods()))
     ctx.delete_critical()
@@ -141,9 +141,9 @@ def _list_stamped_pods(experiment: Experiment) -> tuple[str, ...]:
 
 
 def manifests(experiment: Experiment) -> dict[str, str]:
-    """Render the pods, the objects that steps apply, and the steps themselves."""
-    objects = [name for name in pod_use.list_applied(experiment.step_tables) if experiment.cases[name].objects]
-    texts = experiment.render_stage("steps", *_list_stamped_pods(experiment), *objects, "namespace")
+    """Render the pods, the objects that steps apply or delete, and the steps themselves."""
+    named = [experiment.originals.get(name, name) for step in experiment.steps for name in step.list_cases()]
+    texts = experiment.render_stage("steps", *_list_stamped_pods(experiment), *named, "namespace")
     steps = json.dumps(experiment.step_tables)
     return {**texts, "steps": steps, **list_extra_files(experiment, "steps")}
 

@@ -522,7 +522,13 @@ def test_an_attempt_records_the_substitutions_of_a_static_pod(warn, tmp_path):
     warn("True", container={"livenessProbe": PROBE}, cases="[cases.web]\nstatic = true\n")
     raw = {}
     ctx = StageContext(
-        cluster=None, experiment=read_experiment(tmp_path), save=raw.__setitem__, params={}, seed=0, progress=print
+        cluster=None,
+        experiment=read_experiment(tmp_path),
+        stamped=(),
+        save=raw.__setitem__,
+        params={},
+        seed=0,
+        progress=print,
     )
     record_static_pods(ctx)
 

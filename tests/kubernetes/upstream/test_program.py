@@ -29,13 +29,13 @@ def program(tmp_path, monkeypatch):
 
 
 def test_a_build_does_not_change_the_module(program, tmp_path):
-    digest = program.digest()
     assert ensure_executable(program, tmp_path, print).read_text() == "binary\n"
-    assert program.digest() == digest
+    assert Program.find(tmp_path, "driver") == program
 
 
 def test_the_output_of_a_failed_build_is_not_cached(program, tmp_path):
     (program.path / "broken.go").touch()
+    program = Program.find(tmp_path, "driver")
     for _ in range(2):
         with pytest.raises(UsageError, match="exited with status 1"):
             ensure_executable(program, tmp_path, print)

@@ -86,6 +86,7 @@ def collect(name, experiment, host, folder):
         context = StageContext(
             cluster=install(host, Scenario().cell, experiment, folder, user_access=False),
             experiment=experiment,
+            stamped=stage.hash_inputs(experiment),
             save=saved.__setitem__,
             params=stage.params(Options(reps=1)),
             seed=0,

@@ -73,8 +73,10 @@ def test_every_action_reaches_the_cluster(tmp_path, action, expected):
     cluster.kubectl.create.return_value = respond()
     cluster.node.host.run.return_value.stdout = "{}"
     cluster.swap.return_value.node.host.run.return_value.stdout = ADMITTED
+    experiment = read_experiment(tmp_path)
+    stamped = [f"manifest/{name}" for name in experiment.cases]
     ctx = StageContext(
-        cluster=cluster, experiment=read_experiment(tmp_path), save=print, params={}, seed=0, progress=print
+        cluster=cluster, experiment=experiment, stamped=stamped, save=print, params={}, seed=0, progress=print
     )
     execute(ctx, Step(name="a", **action))
     assert list_changes(cluster) == [expected]
@@ -142,7 +144,7 @@ def test_a_restart_waits_for_the_status_of_rejected_pods():
     cluster = MagicMock()
     cluster.swap.return_value = cluster
     cluster.node.host.run.return_value.stdout = ADMITTED + 'kubelet_admission_rejections_total{reason="Other"} 1\n'
-    ctx = StageContext(cluster=cluster, experiment=None, save=print, params={}, seed=0, progress=print)
+    ctx = StageContext(cluster=cluster, experiment=None, stamped=(), save=print, params={}, seed=0, progress=print)
     with pytest.raises(WaitTimeout, match="1 rejected, 0 reported"):
         execute(ctx, Step(name="a", kubelet={}, deadline_s=0))
 
@@ -172,6 +174,6 @@ def test_a_kubelet_that_exits_after_it_has_started_has_refused():
     refusal = ComponentRefusal("kubelet exited", "kubelet", "invalid state")
     cluster.check_processes.side_effect = [refusal, None]
     cluster.kubectl.get.return_value = {"items": [], "status": {"conditions": [{"type": "Ready", "status": "Unknown"}]}}
-    ctx = StageContext(cluster=cluster, experiment=None, save=print, params={}, seed=0, progress=print)
+    ctx = StageContext(cluster=cluster, experiment=None, stamped=(), save=print, params={}, seed=0, progress=print)
     answer, _ = execute(ctx, Step(name="a", restart="kubelet"))
     assert (answer.exit, answer.text, cluster.stopped_units) == (1, "invalid state", {"lab-kubelet"})

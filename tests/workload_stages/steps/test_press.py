@@ -77,7 +77,13 @@ def test_a_timeout_under_unseen_pressure_names_the_cause(monkeypatch):
 
     monkeypatch.setattr(stage, "_run_steps", time_out)
     ctx = stage.StageContext(
-        cluster=MagicMock(texts={}), experiment=PRESSURE, save=MagicMock(), params={}, seed=0, progress=print
+        cluster=MagicMock(texts={}),
+        experiment=PRESSURE,
+        stamped=(),
+        save=MagicMock(),
+        params={},
+        seed=0,
+        progress=print,
     )
 
     with pytest.raises(NodeError, match="did not cross the eviction threshold of 1100 MiB"):

@@ -146,6 +146,7 @@ class SimulatedNode:
         context = StageContext(
             cluster=cluster,
             experiment=self.experiment,
+            stamped=(),
             save=self.raw.__setitem__,
             params={},
             seed=0,

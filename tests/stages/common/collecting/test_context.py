@@ -107,7 +107,7 @@ def test_a_pod_that_does_not_start_under_a_small_cpu_limit_names_the_engine(tmp_
     monkeypatch.setattr(StageContext, "create_pods", lambda self, cases: {})
     monkeypatch.setattr(StageContext, "_wait_started", lambda self, cases: outcome)
     cluster = Mock(texts=load("v1.37.1", "class"))
-    ctx = StageContext(cluster=cluster, experiment=Mock(), save=Mock(), params={}, seed=0, progress=print)
+    ctx = StageContext(cluster=cluster, experiment=Mock(), stamped=(), save=Mock(), params={}, seed=0, progress=print)
 
     _, failures = ctx.start_pods(["web"])
 

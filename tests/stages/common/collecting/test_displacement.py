@@ -57,7 +57,9 @@ def make_context(machine, tmp_path, monkeypatch):
         cluster = Mock(node=machine.node, texts=load("v1.37.1", "class"))
         cluster.kubectl.get = get
         experiment = assemble_experiment(tmp_path, {"cases": {"web": case or {}}}, {})
-        return StageContext(cluster=cluster, experiment=experiment, save=Mock(), params={}, seed=0, progress=print)
+        return StageContext(
+            cluster=cluster, experiment=experiment, stamped=(), save=Mock(), params={}, seed=0, progress=print
+        )
 
     return make
 
