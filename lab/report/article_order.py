@@ -8,7 +8,6 @@ that file, so its expressions are recognised here, whatever the id and the label
 import ast
 import re
 
-from lab.claims.expressions import compile_expression
 from lab.claims.language import Claim
 from lab.report.article_claims import ran_article_pods
 from lab.results.reading import Reading
@@ -49,4 +48,4 @@ def advise_edit(claim: Claim) -> str:
 
 def _normalize(expression: str) -> str:
     """Return an expression with standard spaces and quotes."""
-    return ast.unparse(compile_expression(expression))
+    return ast.unparse(ast.parse(expression, mode="eval"))

@@ -33,7 +33,6 @@ STAGES = (*EFFECTS, "eviction-priority")
 EVICTION_STAGES = ("eviction", "eviction-priority")
 NOTE = "Outdated: measured before an edit"
 ARTICLE_ORDER = "['be', 'ctl', 'gua-ctl', 'emp', 'gua-emp']"
-EXPLANATION = "This claim lists the article's order, which other pods need not follow"
 LAST_EVICTION_POD = ', "evict-gua-emp"] }'
 
 
@@ -127,11 +126,6 @@ def list_advised(text):
     return [shlex.split(command) for command in dict.fromkeys(commands)]
 
 
-def find_line(start):
-    lines = Path("CLAIM.md").read_text().splitlines()
-    return next(number for number, line in enumerate(lines, start=1) if line.startswith(start))
-
-
 @pytest.mark.matrix("size", "claim")
 @pytest.mark.parametrize("name", EDITS)
 def test_an_edit_marks_exactly_the_stages_whose_inputs_changed_and_the_advice_leads_on(clone, name):
@@ -198,29 +192,16 @@ def test_a_measurement_after_an_edit_does_not_blame_the_empty_block(clone, captu
     texts = read_reports(clone)
     pictures = draw_pictures(clone)
 
-    line = find_line(f"predict: all([order == {ARTICLE_ORDER}")
-    explanation = f"{EXPLANATION}: write yours in predict (CLAIM.md line {line}) and in falsify."
     for text in texts:
         assert f"{EFFECTS['eviction']} {row} " in text
-        assert (explanation in text) == bool(exceptions)
+        assert ("eviction ran other pods" in text) == bool(exceptions)
         assert "(outdated)" not in text
         assert NOTE not in text
         assert not re.search(r"--stages (\S*,)?eviction(,\S*)? --missing", text)
     assert "<!-- changed -->" not in pictures["effects"]
     assert "<!-- unchanged -->" in pictures["effects"]
-    verdicts = json.loads(clone.lab(["summary", "--json", "--junit", "junit.xml"])[1])
+    verdicts = json.loads(clone.lab(["summary", "--json"])[1])
     assert {entry["claim"]: entry["outcome"] for entry in verdicts if entry["outcome"] != "HELD"} == exceptions
-    assert "which other pods" not in json.dumps(verdicts) + Path("junit.xml").read_text()
-
-
-def test_an_undone_edit_brings_no_advice_to_edit_the_claim(clone):
-    restore("400-mib")
-
-    texts = read_reports(clone)
-
-    for text in texts:
-        assert "changed since it was measured" in text
-        assert "write yours" not in text
 
 
 def test_no_headline_takes_another_pod_for_the_same_pod_without_the_block(clone):
@@ -234,7 +215,7 @@ def test_no_headline_takes_another_pod_for_the_same_pod_without_the_block(clone)
         assert f"{EFFECTS['cpu']}: 31.8% on v1.34.12" in text
         assert "gets only" not in text
         assert "the effect is there" not in text
-    assert ["does not show the effect of the empty block alone" in text for text in texts[1:]] == [True, True]
+        assert "cpu ran other pods" in text
 
 
 def test_the_diff_with_the_article_names_the_stages_that_had_other_pods(clone):

@@ -1,4 +1,4 @@
-"""A stage is headed by the article's words only if its ``emp`` pods were submitted with ``resources: {}``.
+"""A stage is headed by the article's words only if it ran the article's pods.
 
 The nodes replay the reference, so the claims hold whatever the files say, and only the manifests can end a headline.
 """
@@ -13,7 +13,7 @@ from lab.claims import history
 from lab.experiment.loading import read_experiment
 from lab.report import article_claims as article
 from lab.stages import by_name
-from tests.cli.edited_clone import CASES, apply, draw_pictures, flatten, lab, read_reports
+from tests.cli.edited_clone import CASES, apply, draw_pictures, lab, read_reports
 from tests.cli.replayed_clone import Clone
 from tests.conftest import ROOT
 from tests.helpers.reference_clone import measure
@@ -58,14 +58,19 @@ def list_headed_stages(text):
 
 
 @pytest.mark.parametrize(
-    ("pod", "line", "stages", "names"),
+    ("pod", "line", "stages", "sentence"),
     [
-        ("emp-burstable", WORKAROUND, ["class", "kernel", "quota"], "class, kernel and quota"),
-        ("cpu-emp", "", ["cpu"], "cpu"),
-        ("evict-gua-emp", "", ["eviction"], "eviction"),
+        (
+            "emp-burstable",
+            WORKAROUND,
+            ["class", "kernel", "quota"],
+            "class, kernel and quota ran other pods, so they are",
+        ),
+        ("cpu-emp", "", ["cpu"], "cpu ran other pods, so it is"),
+        ("evict-gua-emp", "", ["eviction"], "eviction ran other pods, so it is"),
     ],
 )
-def test_only_the_stages_of_a_pod_without_the_block_lose_their_headlines(clone, pod, line, stages, names):
+def test_only_the_stages_of_an_edited_pod_lose_their_headlines(clone, pod, line, stages, sentence):
     replace_block(pod, line)
     measure_todays_files(*HEADLINES)
 
@@ -77,21 +82,23 @@ def test_only_the_stages_of_a_pod_without_the_block_lose_their_headlines(clone, 
     assert list_headed_stages(summary) == list_headed_stages(page) == kept
     assert list_headed_stages(terminal) == kept[:1]
     for text in texts:
-        assert f"{pod} has no resources: {{}}, so the article's conclusions do not apply to {names}." in text
+        assert text.count(f"{sentence} not compared with the article.") == 1
+        assert "the pods have changed" not in text
         assert "none falsified, none unknown" in text
     for text in (*texts, pictures["effects"]):
         assert HEADING not in text
         assert "What happens" in text
-    assert "spec: resources: {}" not in summary
+    assert ("ComputePodQOS" in summary) == ("class" in kept)
 
 
-def test_another_edit_of_an_emp_pod_keeps_the_headline(clone):
+def test_an_edit_that_keeps_the_block_ends_the_headline_too(clone):
     apply([('{ cpu = "200m", memory = "256Mi" }', '{ cpu = "300m", memory = "256Mi" }')])
     measure_todays_files("class")
 
     texts = read_reports(clone)
 
-    assert [(HEADING in text, list_headed_stages(text)) for text in texts] == [(True, ["class"])] * 3
+    assert [(HEADING in text, list_headed_stages(text)) for text in texts] == [(False, [])] * 3
+    assert texts[1].startswith(f"# {clone.folder.name} **3 claims: 3 held")
 
 
 def test_a_run_says_so_when_its_stage_ends(clone):
@@ -99,7 +106,7 @@ def test_a_run_says_so_when_its_stage_ends(clone):
 
     output = lab(clone, "run", "--versions", VERSION, "--stage", "class", "--provider", "local")
 
-    assert "the class stage ended with 3 claims held. emp-burstable has no resources: {}, so the" in output
+    assert "the class stage ended with 3 claims held. class ran other pods, so it is not" in output
     assert list_headed_stages(output) == []
     assert HEADING not in output
 
@@ -125,7 +132,9 @@ def test_a_claim_of_the_user_keeps_its_headline(clone):
 
     lab(clone, "run", "--versions", VERSION, "--stage", "class", "--provider", "local")
 
-    assert flatten(Path("results/summary.md").read_text()).startswith("# It works")
+    summary = Path("results/summary.md").read_text()
+    assert summary.startswith("# It works\n\nMeasured on ")
+    assert "ComputePodQOS" not in summary
 
 
 def test_every_bundled_headline_about_the_block_is_recognized():

@@ -9,7 +9,7 @@ import pytest
 
 from lab.claims import history
 from lab.cli.main import main
-from lab.core.model import EXIT_NODE, EXIT_OK, EXIT_RESULTS
+from lab.core.model import EXIT_NODE, EXIT_OK, EXIT_RESULTS, EXIT_USAGE
 from lab.experiment.templates import TEMPLATES
 from lab.report.junit import REFERENCE_NOTE
 from lab.results.reference import IMPORTED
@@ -96,7 +96,7 @@ def test_a_diff_of_a_whole_folder_names_each_kind_of_node_that_it_leaves_out(clo
 def test_other_repetitions_set_the_reference_aside_but_not_the_users_own(clone, capfd):
     measure("v1.37.1", "cpu", inputs={"param/pairs": 1})
     assert "attempts of the reference" not in lab(capfd, "summary")
-    assert "5 attempts of the reference with other inputs (--reps)." in (clone / "results/summary.md").read_text()
+    assert "(reference)" not in (clone / "results/summary.md").read_text()
 
     measure("v1.34.12", "cpu")
     assert "cannot share a table" in lab(capfd, "summary", code=EXIT_RESULTS)
@@ -257,3 +257,16 @@ def test_the_warning_about_an_edited_pod_fits_a_narrow_terminal_as_the_tutorial_
     assert max(map(len, warning.splitlines())) <= 80
     tutorial = (ROOT / "docs/tutorial.md").read_text().replace("class, kernel of", "class of")
     assert " ".join(warning.split()) in " ".join(tutorial.split())
+
+
+@pytest.mark.parametrize(
+    "arguments", [["summary", "--check"], ["summary", "--add", "other"], ["run", "--versions", "v1.37.1"]], ids=str
+)
+def test_no_command_stores_anything_in_the_reference(clone, node, capfd, arguments):
+    measure("v1.37.1", results="other")
+    before = sorted(clone.rglob("*"))
+
+    output = lab(capfd, *arguments, "--results", "results/_reference", code=EXIT_USAGE)
+
+    assert "writes nothing to its reference" in output
+    assert sorted(clone.rglob("*")) == before

@@ -20,6 +20,7 @@ from lab.claims.language import Claim, applies, parse_claims
 from lab.core.model import Cell, Gate
 from lab.experiment.loading import read_experiment
 from lab.stages import by_name
+from lab.stages.common.values.notes import Note
 
 ROOT = Path(__file__).resolve().parents[2]
 CAPTURES = ROOT / "tests" / "data" / "captures"
@@ -120,7 +121,8 @@ def check_shown(stage: str, version: str, raw: Mapping[str, str]) -> None:
     observation = judged(stage, version, raw).observation
     if observation is not None:
         texts = read_tables(by_name[stage], observation, LABELS)
-        assert {type(text) for text in [*texts.values(), *by_name[stage].notes(observation, LABELS)]} <= {str}
+        notes = [note.text if isinstance(note, Note) else note for note in by_name[stage].notes(observation, LABELS)]
+        assert {type(text) for text in [*texts.values(), *notes]} <= {str}
         by_name[stage].values(observation)
 
 

@@ -61,5 +61,5 @@ def test_the_steps_stage_names_it_next_to_a_failed_probe(limit, is_named):
     for file in pod_lists:
         for pod in json.loads(raw[file])["items"]:
             edit_pod(raw, file, pod["metadata"]["name"], {"spec.containers.0.resources": {"limits": {"cpu": limit}}})
-    notes = STEPS.notes(STEPS.parse(raw), {})
+    notes = list(map(str, STEPS.notes(STEPS.parse(raw), {})))
     assert any("the node may be the cause" in note for note in notes) == is_named

@@ -7,14 +7,12 @@ import pytest
 from lab.claims import history
 from lab.claims.language import NOT_MEASURED, EffectRow, parse_claims
 from lab.core.model import Cell, Stamp, Verdict
-from lab.report.article_order import explain_falsified, lists_article_order
+from lab.report.article_order import lists_article_order
 from lab.report.effect_values import read_effect
 from lab.report.ending.news import News
-from lab.report.ending.result_line import describe_result
-from lab.results.reading import Reading, read_all
+from lab.results.reading import read_all
 from tests.conftest import ROOT
 from tests.helpers import bundled_results
-from tests.helpers.captures import EXPERIMENT
 from tests.report.bundled_analysis import analyse
 
 CLAIMS = history.read(ROOT / "CLAIM.md")
@@ -43,20 +41,8 @@ def edit_control_pod(reading):
     return replace(reading, stamp=Stamp(inputs=reading.stamp.inputs | {"manifest/evict-ctl": "edited"}))
 
 
-def test_another_order_of_the_articles_own_pods_is_a_change_without_an_excuse(readings):
+def test_another_order_of_the_articles_own_pods_is_a_change(readings):
     assert read_effect(ORDER, reorder(readings["eviction"])) == ("changed", None)
-    for claim in (ORDER, BY_ID["priority-between"]):
-        assert explain_falsified(claim, [reorder(readings[claim.stage])]) == ""
-
-
-@pytest.mark.parametrize("name", ["eviction-order", "priority-between"])
-def test_the_verdict_of_other_pods_names_the_line_of_the_prediction(readings, name):
-    claim = BY_ID[name]
-    edited = edit_control_pod(readings[claim.stage])
-
-    assert CLAIMS.text.splitlines()[claim.predict_line - 1] == f"predict: {claim.predict}"
-    assert f"CLAIM.md line {claim.predict_line}" in describe_result(reorder(edited), CLAIMS.claims, EXPERIMENT)
-    assert explain_falsified(claim, [edited]) == ""
 
 
 @pytest.mark.parametrize(
@@ -77,12 +63,13 @@ def test_other_pods_cannot_tell_unless_the_kubelets_ranking_fits(readings, model
     assert read_effect(ORDER, reading) == ("cannot tell", None)
 
 
-def test_pods_without_the_empty_block_cannot_tell(readings, monkeypatch):
-    reading = edit_control_pod(readings["eviction"])
-    raw = {name: text.replace('"resources": {}', '"hostPID": false') for name, text in reading.raw().items()}
-    monkeypatch.setattr(Reading, "raw", lambda self: raw)
+def test_other_pods_end_the_headline_about_priority(readings):
+    reading = readings["eviction-priority"]
+    (original,), _ = analyse([reading])
+    (edited,), _ = analyse([edit_control_pod(reading)])
 
-    assert read_effect(ORDER, reading) == ("cannot tell", None)
+    assert list(original.headlines) == ["eviction-priority"]
+    assert (edited.headlines, edited.stages_with_other_pods) == ({}, ["eviction-priority"])
 
 
 def test_an_order_that_was_not_measured_says_so(readings):
@@ -96,9 +83,9 @@ def test_an_older_or_reworded_copy_of_the_claim_is_recognised_and_the_users_own_
     released = parse_claims((ROOT / "tests/released/0.1.0-b/CLAIM.md").read_text())
     (older,) = [claim for claim in released if claim.id == ORDER.id]
     reworded = replace(ORDER, id="mine", effect=EffectRow(label="Rank", show=ORDER.effect.show.replace("'", '"')))
-    own = replace(ORDER, effect=EffectRow(label="First", show="orders[0][0]"))
+    own = replace(ORDER, effect=EffectRow(label="First", show="'unchanged' if orders[0][0] == 'be' else 'changed'"))
 
-    assert [read_effect(claim, reading)[0] for claim in (older, reworded, own)] == ["unchanged", "unchanged", "ctl"]
+    assert [read_effect(claim, reading)[0] for claim in (older, reworded, own)] == ["unchanged", "unchanged", "changed"]
 
 
 @pytest.mark.parametrize("instead_of_ctl", ["'web', ", ""])

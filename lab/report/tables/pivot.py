@@ -14,7 +14,6 @@ from lab.report import article_claims as article
 from lab.report import article_values
 from lab.report.analysis import Analysis
 from lab.report.published import Points
-from lab.report.reruns import advise_reruns, plan_reruns
 from lab.report.tables import evidence
 from lab.report.tables.grids import EVERY_VERSION, Column, Grid, split
 from lab.report.versions import name_cells
@@ -30,6 +29,7 @@ FEW_COLUMNS = 4
 def build_grids(analysis: Analysis, stage: str) -> dict[Section, list[Grid]]:
     """Return the grids of a stage, for every section."""
     tables: dict[tuple[Section, Row], dict[Cell, Table]] = {}
+    main: dict[Cell, list[Entry]] = {}
     comparison = analysis.group.tables[stage]
     has_same_pods = article_values.has_same_pods(comparison)
     for attempt in comparison.attempts:
@@ -39,6 +39,7 @@ def build_grids(analysis: Analysis, stage: str) -> dict[Section, list[Grid]]:
         stage_tables = _list_tables(analysis, stage, attempt.observation)
         if stage == "class" and article.has_main_claim(analysis.claims):
             stage_tables = [*stage_tables, evidence.build_gates_table(attempt)]
+        main[attempt.cell] = [entry for table in stage_tables if table.section == "main" for entry in table.entries]
         for table in stage_tables:
             if not attempt.is_complete and _has_no_result(table, attempt, analysis):
                 continue
@@ -46,15 +47,23 @@ def build_grids(analysis: Analysis, stage: str) -> dict[Section, list[Grid]]:
             by_cell[attempt.cell] = _mark_stand_ins(_add_published(table, stage, points), attempt)
     grids: dict[Section, list[Grid]] = {section: [] for section in get_args(Section)}
     for (section, _), by_cell in tables.items():
+        if section == "details":
+            by_cell = {cell: _hide_repeated(table, grids["main"], main[cell]) for cell, table in by_cell.items()}
         grid = merge_tables(by_cell, analysis.group.cells)
         if len(by_cell) > 1 and any(table.has_times for table in by_cell.values()):
-            reruns = plan_reruns(attempt for attempt in comparison.attempts if attempt.cell in by_cell)
-            advice = f"To measure one node at a time, {advise_reruns(reruns, parallel=1)}"
-            sentences = filter(None, [grid.caption, SHARED_CORES, advice.removesuffix(".")])
-            grid = replace(grid, caption=". ".join(sentences))
+            grid = replace(grid, caption=". ".join(filter(None, [grid.caption, SHARED_CORES])), compares_times=True)
         if grid.columns:
             grids[section].append(grid)
     return grids
+
+
+def _hide_repeated(table: Table, shown: Sequence[Grid], main: Sequence[Entry]) -> Table:
+    """Hide the values that a version's ``main`` entries have too, unless the grids merge them into a range."""
+    merged = [entry for grid in shown for column in grid.columns for entry in column.entries.values()]
+    texts = {(entry.subject, entry.text) for entry in merged}
+    repeated = {entry.subject for entry in main if entry.subject and (entry.subject, entry.text) in texts}
+    entries = [replace(entry, is_default=True) if entry.subject in repeated else entry for entry in table.entries]
+    return replace(table, entries=entries)
 
 
 def _has_no_result(table: Table, attempt: Reading, analysis: Analysis) -> bool:

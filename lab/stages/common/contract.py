@@ -16,6 +16,7 @@ from lab.stages.common.admissions import judged_fields, placement
 from lab.stages.common.other_work.contention import MAX_OTHER_WORK
 from lab.stages.common.pod_use import StagePods
 from lab.stages.common.values.declarations import Record, Value
+from lab.stages.common.values.notes import Note
 from lab.stages.common.values.tables import Columns, Labels, Table
 
 if TYPE_CHECKING:
@@ -100,7 +101,7 @@ class Stage[ObservationT = Any](StagePods):
     """Declares the names and units of the measured values, for claims in CLAIM.md, `lab diff` and `lab export`."""
     tables: Callable[[ObservationT, Labels], list[Table]]
     """Returns the tables of the values measured on one Kubernetes version, for all reports. It never raises."""
-    notes: Callable[[ObservationT, Labels], list[str]]
+    notes: Callable[[ObservationT, Labels], Sequence[str | Note]]
     """Returns the notes below the stage's tables, such as why the API server refused a pod. It never raises."""
     seconds: Callable[[Experiment, Options], float]
     """Estimates how many seconds ``collect`` takes, for the plan of a run."""
@@ -125,7 +126,7 @@ class Stage[ObservationT = Any](StagePods):
     """
 
     # Reporting.
-    remarks: Callable[[ObservationT], list[str]] = lambda observation: []
+    remarks: Callable[[ObservationT], Sequence[str | Note]] = lambda observation: []
     """Returns further notes, such as the formula used. They appear in the summary, but not at the end of a run."""
     tables_for_claims: Callable[[ObservationT, Labels, Set[str]], list[Table]] | None = None
     """An alternative to ``tables`` for a stage that measures too many values to show them all.

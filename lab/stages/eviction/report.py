@@ -8,6 +8,7 @@ from lab.core.formatting import MIB, format_setting
 from lab.rules import ranking
 from lab.rules.cgroups import BEST_EFFORT
 from lab.rules.ranking import RankedPod
+from lab.stages.common.values.notes import Note
 from lab.stages.common.values.tables import (
     TENTHS,
     UNKNOWN,
@@ -27,10 +28,7 @@ from lab.stages.eviction.repetition import Repetition
 USAGE_NOISE_MIB = 6
 """Reports merge a pod's working sets on two Kubernetes versions into one range if they differ by no more than this."""
 SPARED = "spared"
-TIMES_CAPTION = (
-    "The times depend on the machine, on other nodes that share its cores, on the eviction threshold and on how fast "
-    "the hog allocates"
-)
+TIMES_CAPTION = "The times depend on the machine, on the eviction threshold and on how fast the hog allocates"
 
 
 def tables(evictions: Evictions, labels: Labels) -> list[Table]:
@@ -40,7 +38,6 @@ def tables(evictions: Evictions, labels: Labels) -> list[Table]:
     evictable = [pod for pod in pods if not _is_spared(evictions, pod.name)]
     return [
         _compare_with_requests(evictions, pods, labels),
-        _compare_with_classes(evictions, evictable, labels),
         _list_predictions(evictions, evictable, labels),
         _list_fitting_models(evictions, evictable),
         _list_times(evictions.repetitions),
@@ -114,27 +111,17 @@ def _format_positions(evictions: Evictions, pod: str) -> str:
     return " or ".join(texts)
 
 
-def _compare_with_classes(evictions: Evictions, pods: Sequence[RankedPod], labels: Labels) -> Table:
-    """Return a table of the measured eviction order beside the order that the QoS classes would suggest."""
-    titles = ["Evicted as number", "Predicted by QoS class"]
-    entries = [entry for entry in _list_predictions(evictions, pods, labels).entries if entry.column in titles]
-    has_rival = "class_tiers" in ranking.select_applicable_models(pods)
-    caption = "The measured order, beside that of a ranking by QoS class"
-    return Table(("Pod",), entries if has_rival else [], "explanation", caption=caption)
-
-
 def _list_predictions(evictions: Evictions, pods: Sequence[RankedPod], labels: Labels) -> Table:
     entries = []
     for name, short in evictions.pods.items():
         row = (labels.get(name, name),)
-        entries.append(Entry(row, _format_positions(evictions, short), "Evicted as number"))
         for model in ranking.select_applicable_models(pods).values():
             predicted = SPARED
             if not _is_spared(evictions, short):
                 allowed = ranking.list_positions(short, model.rank(pods))
                 predicted = format_range(allowed, WHOLE)
             entries.append(Entry(row, predicted, f"Predicted by {model.title}"))
-    return Table(("Pod",), entries, "details", caption="The measured position, and what each ranking model predicts")
+    return Table(("Pod",), entries, "explanation", caption="The position that each ranking model predicts")
 
 
 def _list_fitting_models(evictions: Evictions, pods: Sequence[RankedPod]) -> Table:
@@ -197,23 +184,23 @@ def _summarize_repetitions(entries: Sequence[Repetition]) -> dict[str, str]:
     }
 
 
-def notes(evictions: Evictions, labels: Labels) -> list[str]:
+def notes(evictions: Evictions, labels: Labels) -> list[Note]:
     """Return a note for each critical pod that the kubelet refused to evict, and for each problem of a repetition."""
     lines = []
     for name, short in evictions.pods.items():
         if _is_spared(evictions, short):
-            lines.append(f"{labels.get(name, name)}: the kubelet refused to evict this pod, because it is critical")
+            lines.append(Note(labels.get(name, name), "the kubelet refused to evict this pod, because it is critical"))
     for entry in evictions.repetitions:
         # The error of the stage explains a repetition that never began.
         if entry.pods:
-            lines += [f"repetition {entry.repetition}: {problem}" for problem in entry.problems]
+            lines += [Note(f"repetition {entry.repetition}", problem) for problem in entry.problems]
     return lines
 
 
-def remarks(evictions: Evictions) -> list[str]:
+def remarks(evictions: Evictions) -> list[Note]:
     """Return a note for each repetition in which the eviction order cannot show how the kubelet ranks pods."""
     undecided = [entry for entry in evictions.repetitions if entry.undecided]
     return [
-        f"repetition {entry.repetition}: the ranking model cannot be determined: {entry.undecided}"
+        Note(f"repetition {entry.repetition}", f"the ranking model cannot be determined: {entry.undecided}")
         for entry in undecided
     ]

@@ -9,6 +9,7 @@ from lab.parsers.engine import Engine
 from lab.parsers.pods import has_readiness_probes
 from lab.preparation.real_images import UNREPRESENTATIVE
 from lab.rules.cgroups import CPU_MAX, MEMORY_MAX, WEIGHT
+from lab.stages.common.values.notes import Note
 from lab.stages.common.values.tables import Entry, Labels, Shown, Table, Tone, format_known, label_pods
 from lab.stages.kernel import format_file
 from lab.stages.qos_class import choose_tone
@@ -184,29 +185,20 @@ def _iter_state(row: tuple[str, str], pod: PodSnapshot, *, names_containers: boo
         yield Entry(row, format_known(restarts), column, is_default=not restarts, shows=show(("restarts",)))
 
 
-def notes(results: StepResults, labels: Labels) -> list[str]:
+def notes(results: StepResults, labels: Labels) -> list[Note]:
     """List rejections, timeouts, the output of commands, and the components' messages about events."""
-    lines = [UNREPRESENTATIVE] if results.has_slow_images else []
+    lines = [Note("", UNREPRESENTATIVE)] if results.has_slow_images else []
     if results.engine.is_user_mode and any(step.state and step.state.samples for step in results.steps.values()):
-        lines.append(f"the samples of CPU usage are {UNREPRESENTATIVE_CPU}")
-    reported: set[str] = set()
+        lines.append(Note("", f"the samples of CPU usage are {UNREPRESENTATIVE_CPU}"))
     for name, step in results.steps.items():
         texts = [step.problem, step.hangs, *_iter_answer(step)]
         if step.snapshot and step.snapshot.has_gap:
             texts.append(GAP)
         for event in _get_events(step):
-            text = f"{labels.get(event.pod, event.pod)}, {event.kind}: {event.message}"
-            # A probe that keeps failing has the same message in every step.
-            is_repeated = event.container and text in reported
-            if event.kind in WITH_MESSAGE and not is_repeated:
-                reported.add(text)
-                texts.append(text)
-        for pod, cause in _iter_node_causes(step, results.engine):
-            text = f"{labels.get(pod, pod)}: {cause}"
-            if text not in reported:
-                reported.add(text)
-                texts.append(text)
-        lines += [f"{name}: {text}" for text in texts if text]
+            if event.kind in WITH_MESSAGE:
+                texts.append(f"{labels.get(event.pod, event.pod)}, {event.kind}: {event.message}")
+        texts += [f"{labels.get(pod, pod)}: {cause}" for pod, cause in _iter_node_causes(step, results.engine)]
+        lines += [Note(name, text) for text in texts if text]
     return lines
 
 

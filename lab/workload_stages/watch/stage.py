@@ -17,6 +17,7 @@ from lab.stages.common.cluster_state import States, read_state
 from lab.stages.common.contract import Options, Stage
 from lab.stages.common.other_work.contention import summarize_load
 from lab.stages.common.pod_use import PodUse
+from lab.stages.common.values.notes import Note
 from lab.stages.common.values.tables import UNKNOWN, Entry, Labels, Shown, Table, Tone
 from lab.workload_stages.pod_history.timeline import Kind
 from lab.workload_stages.watch.collect import SCRIPT, collect, select_pods, select_watched, validate
@@ -185,17 +186,17 @@ def _has_ever_failed(watched: Watched, pod: str, name: str) -> bool:
     return any(container.is_at_fault for container in containers if container)
 
 
-def notes(watched: Watched, labels: Labels) -> list[str]:
+def notes(watched: Watched, labels: Labels) -> list[Note]:
     """List the limits of the measurement and the remarks on every pod."""
     lines = []
     if watched.is_user_mode:
-        lines.append(UNREPRESENTATIVE)
+        lines.append(Note("", UNREPRESENTATIVE))
     for number, run in enumerate(watched.runs, start=1):
         for name, pod in run.items():
             label = labels.get(name, name)
-            lines.append(f"{label}: {printable(describe_outcome(pod))}")
+            lines.append(Note(label, printable(describe_outcome(pod))))
             remarks = list_remarks(pod) + _list_lower_bounds(pod)
-            lines += [f"{label}, repetition {number}: {text}" for text in remarks]
+            lines += [Note(f"{label}, repetition {number}", text) for text in remarks]
     return lines
 
 

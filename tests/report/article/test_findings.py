@@ -9,6 +9,7 @@ import pytest
 
 from lab.claims import history
 from lab.experiment.loading import read_experiment
+from lab.report import article_claims as article
 from lab.report import article_values
 from lab.report.analysis import build_analyses
 from lab.report.article import remarks as article_remarks
@@ -64,10 +65,10 @@ def pick(readings, stage, version="v1.36.5"):
 
 def test_the_recorded_digests_are_those_of_the_bundled_pods(readings):
     (analysis,), _ = analyse(readings)
-    recorded = article_values.load()[0].pod_digests
-    tables = analysis.group.tables
-    current = {stage: article_values.hash_pods(tables[stage].identities["upstream-v1.36.5"]) for stage in recorded}
-    assert recorded == current, "if the pods are still the article's, update pod_digests in results/published.toml"
+    current = {stage: article.hash_pods(table.attempts[0]) for stage, table in analysis.group.tables.items()}
+    advice = "if the pods are still the article's, update POD_DIGESTS, and pod_digests in results/published.toml"
+    assert current == article.POD_DIGESTS, advice
+    assert article_values.load()[0].pod_digests.items() < current.items(), advice
 
 
 def test_every_finding_has_the_articles_value_for_its_minor_version(readings):
@@ -160,8 +161,10 @@ def test_other_pods_are_not_beside_the_article(readings, tmp_path, old, new, is_
     if is_measured_again:
         inputs = cpu.stamp.inputs | by_name["cpu"].hash_inputs(experiment)
         cpu = replace(cpu, stamp=replace(cpu.stamp, inputs=inputs))
-    measured, _, _ = summary.render(*analyse([cpu], experiment)).partition("## What further experiments found")
-    assert "article" not in measured
+    text = summary.render(*analyse([cpu], experiment))
+    assert ("`cpu` ran other pods, so it is not compared with the article." in text) == is_measured_again
+    assert text.count("the article") == is_measured_again
+    assert "(article" not in text
     assert compare([pick(readings, "class")], experiment)["the QoS class"] == [("BestEffort", "BestEffort", True)]
 
 
@@ -190,7 +193,7 @@ def test_every_published_value_stands_in_the_section_of_its_stage_only_if_it_dif
                     entries |= {(stage, e.subject.pod, e.subject.quantity): e for e in row if e.subject}
         for key, values in points.items():
             entry = entries[key]
-            texts = [value if isinstance(value, str) else entry.subject.template.format(value) for value in values]
+            texts = [value if isinstance(value, str) else entry.subject.notation.format([value]) for value in values]
             pattern = f"{re.escape(entry.text)}[^|()]{{0,24}}[(>]article: {re.escape(' to '.join(texts))}[)<]"
             is_marked = bool(re.search(pattern, cut_section(report, text, key[0])))
             assert is_marked == (entry.text.split()[:1] != texts), (cell.label, key)
@@ -203,12 +206,12 @@ def test_a_column_of_several_versions_has_the_range_of_the_articles_values(readi
 @pytest.mark.matrix
 @pytest.mark.parametrize("report", [summary, page])
 @pytest.mark.parametrize("stage", ["eviction", "eviction-priority"])
-def test_eviction_times_appear_only_with_their_causes_and_the_command_that_measures_them_alone(readings, report, stage):
+def test_eviction_times_appear_only_with_their_causes(readings, report, stage):
     text = report.render(*analyse([pick(readings, stage, "v1.34.12"), pick(readings, stage, "v1.37.1")]))
     section = cut_section(report, text, stage)
     assert text.count("last eviction") == section.count("last eviction") == 1
-    assert "other nodes that share its cores" in section
-    assert f"lab run --versions v1.34.12,v1.37.1 --stages {stage} --parallel 1 --provider local" in section
+    assert section.count("share cores") == 1
+    assert "--parallel" not in text
 
 
 @pytest.mark.matrix

@@ -12,7 +12,7 @@ from tests.conftest import ROOT
 from tests.helpers import bundled_results
 
 
-def test_excluded_attempts_of_the_user_precede_those_of_the_reference(tmp_path):
+def test_only_the_users_own_attempts_are_listed_as_excluded(tmp_path):
     attempt = bundled_results.list_attempts()[0]
     (reference,) = read_all([attempt], history.read(ROOT / "CLAIM.md"))
     later = "2030-01-01T00:00:00+00:00"
@@ -29,4 +29,4 @@ def test_excluded_attempts_of_the_user_precede_those_of_the_reference(tmp_path):
 
     lines = list_excluded(build_grid([reference, *own], read_experiment(ROOT)))
 
-    assert ["(reference)" in line for line in lines] == [False, True]
+    assert [line.partition(":")[0] for line in lines] == ["a copy of another attempt"]

@@ -194,35 +194,3 @@ def test_a_control_pod_does_not_explain_an_unexpected_class(measured):
     (analysis,), _ = analyse([replace(reading, observation=replace(reading.observation, pods=pods))])
 
     assert explain_stage(analysis.group.tables["class"], {}) == []
-
-
-def test_the_advice_of_the_article_needs_no_notes_and_yields_to_them(measured):
-    analyses, grid = analyse([pick(measured, "class")])
-
-    text = markdown.render(analyses, grid)
-
-    assert "## What to do" in text
-    assert "## What this cannot conclude" in text
-    assert "](../" not in text
-    assert "About the reference" not in text
-    assert "## What to do" not in markdown.render(analyses, grid, "My notes.")
-    assert "## What to do" not in markdown.render([replace(analyses[0], claims=[])], grid)
-
-
-BUG = "makes a pod BestEffort"
-CAUSE = "The cause: "
-FIX = "gets the class that its containers ask for"
-CONDITION = "The fix adds the condition "
-
-
-@pytest.mark.parametrize(
-    ("versions", "expected"),
-    [(VERSIONS, [BUG, CAUSE, FIX, CONDITION]), (VERSIONS[:1], [BUG, CAUSE]), (VERSIONS[1:], [FIX, CONDITION])],
-)
-@pytest.mark.parametrize("render", [markdown.render, page.render])
-def test_the_cause_follows_the_bug_and_the_condition_follows_the_fix(measured, render, versions, expected):
-    text = render(*analyse([pick(measured, "class", version) for version in versions]))
-
-    opening = text[: text.index("Measured ")]
-    found = [sentence for sentence in (BUG, CAUSE, FIX, CONDITION) if sentence in opening]
-    assert sorted(found, key=opening.index) == expected

@@ -96,15 +96,16 @@ def test_cpu_shows_the_request_against_the_range_of_the_affected_versions(readin
     assert columns["Received\n1.37"]["with resources: {}"] == "0.621 cores"
 
 
-def test_eviction_shows_usage_minus_request_and_leaves_the_predictions_to_the_details(readings):
+def test_eviction_shows_usage_minus_request_and_then_each_prediction_once(readings):
     analysis = find(readings)
     columns = {title: list(column.values()) for title, column in columns_of(analysis, "eviction").items()}
-    details = {title: list(column.values()) for title, column in columns_of(analysis, "eviction", "details").items()}
+    predictions = columns_of(analysis, "eviction", "explanation")
+    details = {title: list(column.values()) for title, column in predictions.items()}
 
     assert columns["Memory request"] == ["0 MiB", *["256 MiB"] * 4]
     assert columns["Memory usage"] == ["51 MiB", "201 MiB", "151 MiB", "101 MiB", "51 MiB"]
     assert columns["Usage minus request"][:2] == ["+51 MiB", "-55 MiB"]
-    assert not [title for title in columns if "Predicted" in title]
+    assert not [title for title in (*columns, *columns_of(analysis, "eviction", "details")) if "Predicted" in title]
     assert columns["Evicted as number"] == details["Predicted by usage minus request"] == list("12345")
     assert details[f"Predicted by QoS class\n{AFFECTED}"] == ["1-3", "4", "5", "1-3", "1-3"]
     assert details["Predicted by usage alone"] == ["4-5", "1", "2", "3", "4-5"]

@@ -1,11 +1,12 @@
-"""A table that puts the times of several versions side by side says how to measure them on cores of their own."""
+"""A table with the times of several versions has a caveat, and the terminal says how to measure them alone."""
 
 from dataclasses import replace
 
 import pytest
 
 from lab.cli.reader import open_results
-from lab.report.tables.pivot import build_grids
+from lab.report.tables.pivot import SHARED_CORES, build_grids
+from lab.report.tips import advise_on_times
 from tests.conftest import ROOT
 
 
@@ -16,10 +17,9 @@ def read_analysis(folder):
 
 
 def list_advised(analysis, stage):
-    """Return the last header of each table that has the command."""
+    """Return the last header of each table that has the caveat."""
     sections = build_grids(analysis, stage).values()
-    advice = "--parallel 1 --provider local`"
-    return [grid.index[-1] for grids in sections for grid in grids if grid.caption.endswith(advice)]
+    return [grid.index[-1] for grids in sections for grid in grids if grid.caption.endswith(SHARED_CORES)]
 
 
 @pytest.mark.matrix
@@ -32,8 +32,14 @@ def list_advised(analysis, stage):
         ("experiments/grace-period", "steps", ["Event", "New or changed value"]),
     ],
 )
-def test_only_the_tables_with_times_have_the_command(folder, stage, headers):
-    assert list_advised(read_analysis(folder), stage) == headers
+def test_only_the_tables_with_times_have_the_caveat(folder, stage, headers):
+    analysis = read_analysis(folder)
+
+    assert list_advised(analysis, stage) == headers
+    _, command = advise_on_times(analysis, [folder])
+    assert command.startswith(f"  lab run {folder} --versions ")
+    assert f" --stages {stage}" in command
+    assert command.endswith("--parallel 1 --provider local")
 
 
 def test_one_version_has_no_difference_to_explain():
@@ -42,3 +48,4 @@ def test_one_version_has_no_difference_to_explain():
     group = replace(analysis.group, tables={"steps": replace(table, standings=table.standings[:1])})
 
     assert list_advised(replace(analysis, group=group), "steps") == []
+    assert advise_on_times(replace(analysis, group=group), []) == []

@@ -558,7 +558,7 @@ def test_a_spared_pod_is_a_result_and_the_models_concern_the_others():
     assert result.critical_last
     evictions = Evictions(pods={f"evict-{name}": name for name in "abc"}, repetitions=(result,))
     assert "'spared'" in repr(tables(evictions, {})[0])
-    assert notes(evictions, {})[0] == "evict-c: the kubelet refused to evict this pod, because it is critical"
+    assert str(notes(evictions, {})[0]) == "evict-c: the kubelet refused to evict this pod, because it is critical"
 
 
 @pytest.mark.parametrize(("tried", "orders", "spared"), [([A, B], [()], [("a", "b")]), ([A], None, None)])

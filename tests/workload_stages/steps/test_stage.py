@@ -155,7 +155,7 @@ def test_after_a_timeout_pods_are_shown_in_tables_but_hidden_from_claims(raw):
     cells = read_tables(steps, steps.parse(raw))
     (outcome,) = (text for key, text in cells.items() if (key[0], key[-1]) == ("pressure", "What happened"))
     assert (outcome, cells["pressure", "asks-nothing", "State"]) == ("did not finish", "Evicted")
-    assert "pressure: gave up waiting" in str(steps.notes(steps.parse(raw), {}))
+    assert "pressure: gave up waiting" in " ".join(map(str, steps.notes(steps.parse(raw), {})))
 
 
 def test_a_pod_stuck_for_a_known_reason_is_visible_to_claims(raw):

@@ -53,7 +53,7 @@ def test_the_report_has_the_events_and_the_kubelets_messages():
     results = stage.parse(RAW)
     assert read_tables(stage, results)["grow", "loop", "Resize"] == "PodResizePending Deferred"
     assert ("urgent", "batch", "preempted") in read_tables(stage, results)
-    notes = "\n".join(stage.notes(results, {}))
+    notes = "\n".join(map(str, stage.notes(results, {})))
     assert re.search(r'scratch.*eviction.*EmptyDir volume "v"', notes)
     assert re.search(r"grow: loop.*Deferred: Node didn't have", notes)
 

@@ -153,7 +153,7 @@ def test_the_outcome_names_its_cause(watched, name, pattern, code):
     ],
 )
 def test_notes_explain_a_failure(watched, pod, texts):
-    notes = [note for note in stage.notes(watched, {pod: "label"}) if note.startswith("label, repetition 1")]
+    notes = [str(note) for note in stage.notes(watched, {pod: "label"}) if note.place == "label, repetition 1"]
     assert len(notes) == len(texts)
     assert all(text in note for text, note in zip(texts, notes, strict=True))
 
@@ -198,7 +198,7 @@ def test_the_table_marks_failed_containers(watched):
 def test_timings_without_kvm_are_marked(engine, row):
     watched = stage.parse(damage(RAW, lambda raw: edit_text(raw, "plan.json", "user-mode", engine)))
     assert read_tables(stage, watched)[row, "oom-4: app"] == "2.724"
-    assert ("KVM" in stage.notes(watched, {})[0]) is (engine == "user-mode")
+    assert ("KVM" in stage.notes(watched, {})[0].text) is (engine == "user-mode")
 
 
 # Damaged copies
@@ -361,5 +361,5 @@ def test_timings_need_the_neighbour_and_a_quiet_machine(change, reason):
     raw = damage(BUILD, change)
     build = read_container(raw, "plain", "build")
     assert [build[key] for key in ("run_s", "throttled_periods", "log", "exit_code")] == [None, None, None, 0]
-    [note] = (note for note in stage.notes(stage.parse(raw), {}) if "invalid" in note)
+    [note] = (str(note) for note in stage.notes(stage.parse(raw), {}) if "invalid" in note.text)
     assert re.match(f"plain, repetition 2.*{reason}", note)
