@@ -47,7 +47,6 @@ _PATCH_FILE = re.compile(r"(?<![a-z])patch(?:es/)?[^/]*$")
 
 
 def walk_mappings(value: Any) -> Iterator[Object]:
-    """Yield every mapping in a value, at any depth."""
     pending = [value]
     while pending:
         node = pending.pop()
@@ -69,7 +68,6 @@ def is_documentation(file: str) -> bool:
 
 
 def is_source_code(file: str, text: str) -> bool:
-    """Return whether a file is a program or a script."""
     return text.startswith("#!") or _SOURCE_CODE.search(os.path.basename(file)) is not None
 
 
@@ -115,7 +113,6 @@ def is_patch(workload: Workload) -> bool:
 
 
 def is_patch_file(file: str) -> bool:
-    """Return whether a file or its directory is named as patches are."""
     return _PATCH_FILE.search(file) is not None
 
 

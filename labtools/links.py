@@ -33,7 +33,6 @@ class LinkRule:
         self._named_links = {link for route in routes for link in route.links}
 
     def find_leaving_link(self, path: str | Path) -> str | None:
-        """Return the link through which a path leaves the input, if there is one."""
         for link in self._trace(path).links:
             if link not in self._named_links and not (self._may_reach(link, link) and self._may_reach(link, path)):
                 return _name_briefly(link)
@@ -73,7 +72,6 @@ class LinkRule:
         return path if self.find_leaving_link(path) else self.find_real_path(path)
 
     def read_text(self, path: str | Path) -> str:
-        """Read a file. Raise UnreadableText on failure."""
         if link := self.find_leaving_link(path):
             raise UnreadableText(format_file_name(path), describe(link))
         return texts.read_text(path)

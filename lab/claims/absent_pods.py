@@ -109,6 +109,5 @@ def _list_fields(read: Read) -> set[str]:
 
 
 def _list_steps(reads: Sequence[Read], absences: Absences) -> list[str]:
-    """Return the recorded steps of some values, in their order."""
     names = {read.step for read in reads}
     return [step for step in absences if step in names]

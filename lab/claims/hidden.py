@@ -78,7 +78,6 @@ class HiddenList(Hidden):
         return f"at least {list(self.known)!r}"
 
     def measure(self) -> Length:
-        """Return its length."""
         return Length(self, len(self.known))
 
     def contains(self, item: object) -> Truth:
@@ -138,7 +137,6 @@ class HiddenText(Hidden):
         return all(map(_VALUE_CHARACTERS.fullmatch, self._visible))
 
     def measure(self) -> Length:
-        """Return its length."""
         lengths = [len(part) if isinstance(part, str) else part.min_length for part in self.parts]
         return Length(self, sum(lengths))
 
@@ -149,7 +147,6 @@ class HiddenText(Hidden):
         return self.undecided
 
     def occurs_in(self, text: str) -> Truth:
-        """Return whether it is a substring of a text."""
         anything = UnknownPart("")
         return _may_match([anything, *self.parts, anything], text) and self.undecided
 
@@ -203,7 +200,6 @@ def require_known(value: Any) -> None:
 
 
 def negate(truth: Truth) -> Truth:
-    """Return the opposite, which is undecided if the operand is."""
     return truth if isinstance(truth, Undecided) else not truth
 
 

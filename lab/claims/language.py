@@ -177,7 +177,6 @@ def judge(claim: Claim, cell: Cell, view: Mapping[str, Any] | None, problem: str
 
 
 def list_effect_reads(claim: Claim, cell: Cell, view: Mapping[str, Any]) -> list[Read]:
-    """Return the values from which the text of a claim's effect is computed."""
     return evaluate_expression(claim.effect.show, cell, view).trace.list_reads() if claim.effect else []
 
 

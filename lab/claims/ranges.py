@@ -19,7 +19,6 @@ RANGES = "claim_ranges"
 
 
 def list_ranges(file: history.ClaimFile, stage: str) -> list[str]:
-    """Return every ``when`` of the claims about a stage."""
     return sorted({claim.when for claim in file.claims if claim.stage == stage})
 
 

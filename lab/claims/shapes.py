@@ -18,7 +18,6 @@ CGROUP_SCRIPTS = frozenset({"pod_cgroups.py", "labnode.py"})
 
 
 def describe_view(stage: str, experiment: Experiment) -> Mapping[str, Shape]:
-    """Return the shape of a stage's view."""
     return by_name[stage].record.describe(_list_keys(stage, experiment))
 
 

@@ -30,8 +30,6 @@ class Unexplained(Missing):
 
 @dataclass(frozen=True, slots=True)
 class Trace:
-    """What one evaluation has read."""
-
     shown: dict[str, Any] = field(default_factory=dict)
     """The values for a verdict's reason, by names such as ``pods.web.phase``."""
     places: list[tuple[Keys, str | None]] = field(default_factory=list)

@@ -13,7 +13,6 @@ NAME = "node-lab"
 
 
 def format_dask_install_command() -> str:
-    """Return the command that installs the package with Dask."""
     origin = _read_origin()
     prefix = "git+" if "vcs_info" in origin else ""
     source = f" @ {prefix}{origin['url']}" if origin else ""
@@ -34,7 +33,6 @@ def format_program() -> str:
 
 
 def format_bug_notice() -> str:
-    """Return a request to report a bug."""
     origin = _read_origin()
     where = f"at {origin['url']}" if "vcs_info" in origin else f"to the maintainers of {NAME}"
     return f"this is a bug in the lab: please report it, with the output above, {where}"

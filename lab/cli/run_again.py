@@ -70,7 +70,6 @@ def format_rerun(rerun: Rerun, flags: Flags, run: Sequence[Attempt], *, missing:
 
 
 def format_command(arguments: Sequence[str]) -> str:
-    """Return a command of the lab as an indented line."""
     return f"  {format_program()} {shlex.join(arguments)}"
 
 

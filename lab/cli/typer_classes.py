@@ -21,8 +21,6 @@ def _set_placeholders(parameters: list[Any]) -> list[Any]:
 
 
 class Command(TyperCommand):
-    """A subcommand of `lab`."""
-
     def get_params(self, ctx: Any) -> list[Any]:
         """Return the parameters, including ``--help``."""
         return _set_placeholders(super().get_params(ctx))

@@ -31,12 +31,10 @@ class Disk:
 
 
 def locate_cache(folder: Path) -> Disk:
-    """Return the disk of a folder in the cache."""
     return Disk(folder=folder, remedy="set LAB_CACHE to a folder on another disk")
 
 
 def locate_temporary() -> Disk:
-    """Return the disk of the temporary folder."""
     return Disk(folder=Path(tempfile.gettempdir()), remedy="set TMPDIR to a folder on another disk")
 
 
@@ -108,7 +106,6 @@ def watch(*disks: Disk) -> Iterator[DiskWatch]:
 
 
 def is_out_of_space(error: BaseException) -> bool:
-    """Report whether an error is that of a full disk or an exhausted disk quota."""
     if isinstance(error, OSError):
         return error.errno in (errno.ENOSPC, errno.EDQUOT)
     return isinstance(error, DiskFull)

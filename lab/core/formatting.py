@@ -71,7 +71,6 @@ def format_mib(size_bytes: float) -> str:
 
 
 def format_gib(size_bytes: float) -> str:
-    """Format the memory of a machine."""
     return f"{format_number(size_bytes / (1 << 30), decimals=1)} GiB"
 
 

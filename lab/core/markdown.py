@@ -90,5 +90,4 @@ def strip_markup(text: str) -> str:
 
 
 def bullets(items: Iterable[str]) -> str:
-    """Format a list."""
     return "\n".join(f"- {paragraph(item)}" for item in items)

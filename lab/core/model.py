@@ -44,7 +44,6 @@ def combine_exit_codes(codes: Iterable[int]) -> int:
 
 
 def get_exit_code(verdict: str) -> int:
-    """Return the exit code for a verdict."""
     return {"FALSIFIED": EXIT_FALSIFIED, "UNKNOWN": EXIT_UNKNOWN}.get(verdict, EXIT_OK)
 
 
@@ -168,7 +167,6 @@ class Missing(LabError):
 
 
 GATED_COMPONENTS = ("apiserver", "kubelet", "scheduler", "controller-manager")
-"""The components that feature gates can be set for."""
 PRIMARY_COMPONENTS = ("apiserver", "kubelet")
 """The components whose version and feature gates every attempt records."""
 VERSION_PATTERN = re.compile(
@@ -255,7 +253,6 @@ class Cell:
         return f"{self.version}:{','.join(self.changes)}"
 
     def select_gates(self, component: str) -> dict[str, bool]:
-        """Return the feature gates configured for a component."""
         return {gate.name: gate.enabled for gate in self.gates if gate.component in (None, component)}
 
     def with_change(self, change: str) -> Cell:
@@ -269,13 +266,11 @@ class Cell:
         return replace(self, version=change)
 
     def as_json(self) -> JSON:
-        """Serialize for stamp.json."""
         gates = sorted(str(gate) for gate in self.gates)
         return {"distro": self.distro, "version": self.version, "gates": gates}
 
     @classmethod
     def from_json(cls, data: Mapping[str, Any]) -> Cell:
-        """Deserialize from stamp.json."""
         gates = tuple(Gate.parse(text) for text in data["gates"])
         return cls(distro=data["distro"], version=data["version"], gates=gates)
 
@@ -341,7 +336,6 @@ class Doubt:
     withholds: bool = True
     pod: AbsentPod | None = None
     decided: tuple[Read, ...] = field(default=(), compare=False)
-    """The values that a stand-in decides."""
 
 
 def describe_doubts(doubts: Iterable[Doubt]) -> str:
@@ -389,7 +383,6 @@ class Judgement:
 
     @property
     def decided(self) -> tuple[Read, ...]:
-        """The values that those stand-ins decide."""
         return tuple(dict.fromkeys(read for doubt in self.doubts for read in doubt.decided))
 
 
@@ -411,7 +404,6 @@ class Environment:
         return ()
 
     def as_json(self) -> JSON:
-        """Serialize for stamp.json."""
         return {
             "must_agree": dict(sorted(self.must_agree.items())),
             "shown": dict(sorted(self.shown.items())),
@@ -419,7 +411,6 @@ class Environment:
 
     @classmethod
     def from_json(cls, data: Mapping[str, Any]) -> Environment:
-        """Deserialize from stamp.json."""
         return cls(must_agree=dict(data["must_agree"]), shown=dict(data["shown"]))
 
 
@@ -438,7 +429,6 @@ class Stamp:
         return sha256_json(dict(self.inputs))
 
     def difference(self, other: Stamp) -> list[str]:
-        """Return the sorted names of the inputs that differ."""
         names = set(self.inputs) | set(other.inputs)
         return sorted(name for name in names if not _is_same_input(name, self.inputs, other.inputs))
 
@@ -456,10 +446,8 @@ def canonical_json(value: Any) -> str:
 
 
 def sha256_json(value: Any) -> str:
-    """Return the hex SHA-256 of a value's canonical JSON."""
     return sha256_text(canonical_json(value))
 
 
 def sha256_text(text: str) -> str:
-    """Return the hex SHA-256 of a string encoded as UTF-8."""
     return hashlib.sha256(text.encode()).hexdigest()

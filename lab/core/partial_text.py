@@ -102,7 +102,6 @@ def get_parts(text: str) -> tuple[Part, ...]:
 
 
 def find_unknown_part(text: object) -> UnknownPart | None:
-    """Return the first unknown part of a value, if it has one."""
     if isinstance(text, PartialText):
         return next(part for part in text.parts if isinstance(part, UnknownPart))
     return text if isinstance(text, UnknownPart) else None
@@ -131,7 +130,6 @@ class TextReader:
 
     @classmethod
     def from_raw(cls, raw: Mapping[str, str]) -> TextReader:
-        """Return the reader for an attempt's raw output."""
         return cls(has_bare_masks=OldRule.BARE_MASKS in raw, has_whole_tails=OldRule.WHOLE_TAILS in raw)
 
     def read(self, text: str) -> str:

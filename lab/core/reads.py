@@ -74,9 +74,7 @@ class Read:
 
     @property
     def is_of_pod(self) -> bool:
-        """Whether the value belongs to a pod or to one of its containers."""
         return self.owner in ("pod", "container")
 
     def may_be_of(self, pod: str) -> bool:
-        """Return whether the value may depend on a pod."""
         return self.pod in (None, pod)

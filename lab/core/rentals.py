@@ -39,7 +39,6 @@ def compute_charge(hourly_price: Decimal, seconds: float) -> Decimal:
 
 
 def describe_rentals(rentals: Sequence[Rental]) -> list[str]:
-    """Return a line for each way in which the rentals ended."""
     if not rentals:
         return []
     noun = rentals[0].noun

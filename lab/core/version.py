@@ -44,7 +44,6 @@ class Version:
     @classmethod
     @functools.lru_cache(maxsize=1024)
     def parse(cls, text: str) -> Version:
-        """Parse a full version, or raise ParseError."""
         match = _PARTS.fullmatch(text)
         if match is None:
             raise ParseError("not a Kubernetes version", text)

@@ -80,7 +80,6 @@ class Case(TemplateCase, frozen=True):
 
     @property
     def is_pod(self) -> bool:
-        """Whether it is a pod from a manifest or from the lab's template."""
         return self.template == POD_TEMPLATE
 
     @property
@@ -106,7 +105,6 @@ class Case(TemplateCase, frozen=True):
 
     @property
     def has_load(self) -> bool:
-        """Whether any container has a load that does something."""
         return any(build_command(load) != build_command(Load()) for load in self.list_loads())
 
     @property
@@ -122,19 +120,16 @@ class Case(TemplateCase, frozen=True):
         return self.scheduled or self.bound
 
     def get_load(self, container: str) -> Load:
-        """Return the load of a container."""
         if container == self.containers[0]:
             return self
         loads = self.load or {}
         return loads.get(container, Load())
 
     def list_loads(self) -> list[Load]:
-        """Return the load of every container."""
         return [self.get_load(name) for name in self.containers]
 
 
 def decode_case(name: str, table: JSON, manifest: Case | None = None) -> Case:
-    """Combine ``[cases.NAME]`` with the pod's manifest, if it has one."""
     manifest = manifest or Case()
     key = f"cases.{name}"
     misplaced = table.keys() & _TEMPLATE_KEYS

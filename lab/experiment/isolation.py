@@ -60,7 +60,6 @@ def list_unchecked_settings(experiment: Experiment, *, with_steps: bool) -> list
 
 
 def find_problem(name: str, case: Case) -> str:
-    """Return why a case cannot be isolated, or an empty string."""
     for obj in case.objects:
         if obj.get("kind") not in KINDS:
             return f"{obj.get('kind')} {name} could undo the isolation of real images: remove it"

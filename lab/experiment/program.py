@@ -12,8 +12,6 @@ from lab.nodes.host import compute_sha256
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Program:
-    """A program, with its name from ``[node]`` and its location."""
-
     name: str
     path: Path
     digest: str
@@ -41,7 +39,6 @@ class Program:
 
     @property
     def is_module(self) -> bool:
-        """Whether the program is a Go module, which must be built."""
         return is_dir(self.path)
 
     def require_unchanged(self) -> None:

@@ -20,7 +20,6 @@ DISTROS = {"upstream": "lab.kubernetes.upstream.distribution", "k3s": "lab.kuber
 
 
 def distro(name: str) -> type[Distro]:
-    """Import and return the class of a distribution."""
     cls: type[Distro] = import_module(DISTROS[name]).DISTRO
     return cls
 

@@ -67,8 +67,6 @@ CONFIG: Mapping[str, Any] = {
 
 
 class K3s(Distro):
-    """Installs k3s releases."""
-
     version_suffix = "+k3s"
     has_separate_components = False
     # Without a kubelet restart, every repetition waits for the pressure transition and for slower statistics.
@@ -82,7 +80,6 @@ class K3s(Distro):
         return replace(K3S_PRODUCT, arch=arch, binary=f"k3s-{arch}", file=f"k3s-{arch}", hashes=f"sha256sum-{arch}.txt")
 
     def products(self, cell: Cell) -> list[tuple[Product, str]]:
-        """See :class:`lab.kubernetes.contract.Distro`."""
         return [(self._release, cell.version)]
 
     def prepare(self, cell: Cell) -> Mapping[str, Path]:
@@ -94,7 +91,6 @@ class K3s(Distro):
     def install(
         self, node: Node, cell: Cell, kubelet: Mapping[str, Any], *, user_access: bool = False, isolated: bool = False
     ) -> Cluster:
-        """See :class:`lab.kubernetes.contract.Distro`."""
         assert not isolated, "real images are rejected for k3s before a node starts"
         if cell.minor <= LAST_LISTED_MINOR:
             _check_fields(cell, kubelet, {})

@@ -86,7 +86,6 @@ def _extract(bodies: Mapping[str, str], name: str, pattern: str) -> str:
 
 
 def parse_feature_gates(metrics: str) -> dict[str, bool]:
-    """Parse feature gates from the ``kubernetes_feature_enabled`` metric."""
     pattern = r'^kubernetes_feature_enabled\{name="([^"]+)",stage="[^"]*"\} ([01])$'
     return {name: value == "1" for name, value in re.findall(pattern, metrics, re.MULTILINE)}
 

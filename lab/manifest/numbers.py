@@ -48,7 +48,6 @@ def round_as_kubectl(value: Any) -> Any:
 
 
 def read_integer(value: object) -> int | None:
-    """Return the value of an integer field, or None if it has another type."""
     number = value.to_number() if isinstance(value, Numeral) else round_as_kubectl(value)
     return number if type(number) is int else None
 

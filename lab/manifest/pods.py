@@ -51,5 +51,4 @@ def _add_claim_volumes(spec: JSON, templates: object) -> None:
 
 
 def select_metadata(pod: JSON) -> JSON:
-    """Return the labels and annotations of a pod."""
     return {key: value for key, value in pod["metadata"].items() if key in ("labels", "annotations") and value}

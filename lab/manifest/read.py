@@ -102,7 +102,6 @@ class Problem:
 
     @property
     def is_template(self) -> bool:
-        """Whether it looks like an unrendered template."""
         return self.source is not None and "{{" in self.source.text
 
     def __str__(self) -> str:

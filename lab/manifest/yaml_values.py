@@ -188,7 +188,6 @@ class _Reader:
         self._repeated = 0
 
     def read_value(self, event: Any) -> Any:
-        """Read the value that starts with ``event``."""
         kind = type(event)
         if kind is AliasEvent:
             return self._resolve_alias(event)

@@ -13,7 +13,6 @@ PROVIDERS = {
 
 
 def load_provider(name: str) -> type[Provider]:
-    """Import and return the class of a provider."""
     cls: type[Provider] = import_module(PROVIDERS[name]).PROVIDER
     return cls
 

@@ -118,7 +118,6 @@ def is_in_use(folder: Path) -> bool:
 
 
 def save_address(folder: Path, address: Address) -> None:
-    """Save the node's SSH address for `lab ssh`."""
     write_atomically(folder / ADDRESS, json.dumps(asdict(address), default=str))
     _placeholders[address.host] = "ADDRESS"
     _placeholders[address.known_as] = "ADDRESS"
@@ -146,7 +145,6 @@ def load_address(folder: Path) -> Address:
 
 
 def find(parent: Path, node_id: str) -> Path:
-    """Return a node's folder, or raise UsageError."""
     known = {folder.name: folder for folder in _list_folders(parent)}
     if node_id not in known:
         known_ids = ", ".join(known) or "none"

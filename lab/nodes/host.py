@@ -38,7 +38,6 @@ class Command:
     check: bool = True
 
     def encode_stdin(self) -> bytes:
-        """Return ``stdin`` as bytes."""
         return self.stdin.encode() if isinstance(self.stdin, str) else self.stdin
 
     def format(self) -> str:
@@ -98,11 +97,9 @@ class Deadline:
 
     @classmethod
     def after(cls, seconds: float) -> Deadline:
-        """Return the deadline ``seconds`` from now."""
         return cls(read_connected_s() + seconds)
 
     def remaining_s(self) -> float:
-        """Return the remaining seconds, or 0 if the deadline has passed."""
         return max(0.0, self.at_s - read_connected_s())
 
 
@@ -182,7 +179,6 @@ def _run_locally(command: Command) -> tuple[int, bytes, bytes]:
 
 
 def compute_sha256(path: Path) -> str:
-    """Return the hex SHA-256 of a file."""
     with path.open("rb") as file:
         return hashlib.file_digest(file, "sha256").hexdigest()
 

@@ -22,7 +22,6 @@ _IGNORED = re.compile(r"Unknown kernel command line parameters|sysctl parameter"
 
 
 def find_error(parameters: Sequence[str]) -> str:
-    """Return why the parameters are invalid, or an empty string."""
     for parameter in parameters:
         match = _FORMAT.fullmatch(parameter)
         if match is None:

@@ -22,7 +22,6 @@ class CloudName:
 
     @property
     def expiry(self) -> str:
-        """The expiry formatted in UTC."""
         return f"{datetime.fromtimestamp(self.expires_s, UTC):%Y-%m-%d %H:%M} UTC"
 
 

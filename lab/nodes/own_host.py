@@ -60,7 +60,6 @@ class OwnHostProvider(folders.FolderProvider):
 
     @classmethod
     def suggest_memory(cls, memory_gib: int) -> str:
-        """See :class:`lab.nodes.contract.Provider`."""
         return f"Stop other programs on the host, or use one with {memory_gib} GiB of memory"
 
     def checks(self) -> list[Check]:
@@ -71,7 +70,6 @@ class OwnHostProvider(folders.FolderProvider):
             return [Check("host", "not usable", str(error), type(error))]
 
     def check_commands_allowed(self, commands: Sequence[str]) -> None:
-        """See :class:`lab.nodes.contract.Provider`."""
         if commands and not self._options.allow_node_commands:
             listed = "".join(f"\n  {command}" for command in commands)
             raise UsageError(
@@ -80,14 +78,12 @@ class OwnHostProvider(folders.FolderProvider):
             )
 
     def architecture(self) -> str:
-        """See :class:`lab.nodes.contract.Provider`."""
         if not self._architecture:
             with _connect(self._address()) as host:
                 self._architecture = _inspect(host)
         return self._architecture
 
     def describe_node(self) -> dict[str, str | None]:
-        """See :class:`lab.nodes.contract.Provider`."""
         if not self._facts:
             with _connect(self._address()) as host:
                 self._facts = _read_facts(host)
@@ -95,7 +91,6 @@ class OwnHostProvider(folders.FolderProvider):
         return {"provider": self.name, "engine": self._facts["engine"], **size.describe_size()}
 
     def find_largest_size(self) -> MachineSize:
-        """See :class:`lab.nodes.contract.Provider`."""
         with _connect(self._address()) as host:
             return MachineSize(
                 vcpus=_count_cpus(host), memory_mib=_read_memory_mib(host), disk_mib=_read_disk_mib(host)
@@ -108,7 +103,6 @@ class OwnHostProvider(folders.FolderProvider):
     def node(
         self, name: str, *, expires_s: float, files: Mapping[str, Path], keep: Callable[[], bool]
     ) -> Iterator[Node]:
-        """See :class:`lab.nodes.contract.Provider`."""
         address = self._address()
         self._progress(
             f"{self._options.host} will be modified: Kubernetes is installed, then removed after the run; "

@@ -52,7 +52,6 @@ def check_disk(cache: Path, required_gib: int) -> Check:
 
 
 def require(checks: Iterable[Check]) -> None:
-    """Raise one error that lists all failed checks, if there are any."""
     failed = [check for check in checks if check.fix]
     if failed:
         lines = [f"{check.name}: {check.state}; {check.fix}" for check in failed]

@@ -82,7 +82,6 @@ class Address:
         return f"; check that `ssh` logs in as {self.user} with a key, and add an encrypted key with `ssh-add`"
 
     def argv(self) -> list[str]:
-        """Return the ssh command line for this address."""
         argv = ["ssh", "-p", str(self.port), "-o", "StrictHostKeyChecking=yes"]
         if self.identity is not None:
             argv += ["-i", str(self.identity), "-o", "IdentitiesOnly=yes"]
@@ -108,7 +107,6 @@ class KeyPair:
 
     @classmethod
     def make(cls) -> KeyPair:
-        """Generate a key pair."""
         key = Ed25519PrivateKey.generate()
         private = key.private_bytes(Encoding.PEM, PrivateFormat.OpenSSH, NoEncryption()).decode()
         register_secret(private)

@@ -26,7 +26,6 @@ class CpuTimes:
 
 
 def subtract_cpu_times(first: str, last: str) -> CpuTimes:
-    """Return the times between two lines."""
     begin = [int(ticks) for ticks in first.split()[1:9]]
     end = [int(ticks) for ticks in last.split()[1:9]]
     spent = [after - before for before, after in zip(begin, end, strict=True)]

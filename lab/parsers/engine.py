@@ -91,7 +91,6 @@ class Engine:
 
 
 def _find_small_cpu_limit(spec: Object) -> str:
-    """Return the lowest CPU limit of a pod and its containers, if it is small."""
     limits = {}
     for owner in (spec, *list_containers(spec, init_last=True)):
         limit = get_limits(owner).get("cpu")

@@ -18,16 +18,12 @@ _EXEC_WRAPPER = re.compile(r"rpc error: .*?OCI runtime exec failed: (exec failed
 
 
 class Probe(StrEnum):
-    """The probes of a container."""
-
     STARTUP = "startup"
     LIVENESS = "liveness"
     READINESS = "readiness"
 
 
 class Hook(StrEnum):
-    """The lifecycle hooks of a container."""
-
     POST_START = "postStart"
     PRE_STOP = "preStop"
 
@@ -60,7 +56,6 @@ class ApiEvent:
 
 
 def parse_api_events(text: str) -> tuple[ApiEvent, ...]:
-    """Decode a list of Events in JSON."""
     return tuple(read_event(item) for item in json.loads(text)["items"])
 
 

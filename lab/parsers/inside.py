@@ -34,7 +34,6 @@ def list_memory_volumes(spec: Mapping[str, Any]) -> list[str]:
 
 
 def list_variables(spec: Mapping[str, Any]) -> dict[str, list[str]]:
-    """Return the names of the ``resourceFieldRef`` variables by container."""
     containers = list_containers(spec, init_last=True)
     return {container["name"]: _list_resource_variables(container) for container in containers}
 
@@ -48,7 +47,6 @@ def _list_resource_variables(container: Mapping[str, Any]) -> list[str]:
 
 
 def list_writers(spec: Mapping[str, Any]) -> list[str]:
-    """Return the names of the containers whose load writes."""
     containers = list_containers(spec, init_last=True)
     return [container["name"] for container in containers if "lab-write" in str(container.get("command"))]
 
@@ -73,7 +71,6 @@ def read_volumes(pod: ListedPod, records: Sequence[Record]) -> dict[str, dict[st
 
 
 def read_variables(pod: ListedPod, container: Container, records: Sequence[Record]) -> dict[str, Sourced]:
-    """Return every ``resourceFieldRef`` variable in a container's spec."""
     record = _find_record(records, pod, "container", container.name)
     return {name: _read_variable(record, name) for name in _list_resource_variables(container.spec)}
 

@@ -35,7 +35,6 @@ def parse_records(text: str, program: str, version: int = 1, *, or_version: int 
 
 
 def filter_by_kind(parsed: Iterable[Record], kind: str) -> list[Record]:
-    """Return the records of one kind, in order."""
     return [record for record in parsed if record["kind"] == kind]
 
 

@@ -90,7 +90,6 @@ def parse_pod_list(text: str, name: str = "pods.json", *, counts_as_written: boo
 
 
 def parse_lab_pods(text: str) -> dict[str, ListedPod]:
-    """Return the experiment's pods by name."""
     return {pod.name: pod for pod in parse_pod_list(text) if is_measured(pod.item)}
 
 

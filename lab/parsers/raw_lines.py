@@ -23,8 +23,6 @@ _SEPARATORS = re.compile(r"[\s,:]*")
 
 @dataclass(frozen=True)
 class JsonFile:
-    """A raw file with one JSON document."""
-
     name: str
     text: str = field(repr=False)
     _members: dict[int, dict[str | int, int]] = field(default_factory=dict, compare=False, repr=False)
@@ -78,8 +76,6 @@ class JsonFile:
 
 @dataclass(frozen=True, slots=True)
 class JsonField:
-    """A value in a JSON file."""
-
     file: JsonFile
     path: JsonPath
 

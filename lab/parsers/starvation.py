@@ -102,7 +102,6 @@ class Starvation:
         return Blame.PODS if self.is_crowded else Blame.MACHINE
 
     def summarize(self) -> str:
-        """Return a clause that names the starvation."""
         return "the node was starved" if self.was_seen else "the node may have been starved"
 
     def describe_node(self) -> str:
@@ -131,7 +130,6 @@ class Starvation:
         return f"{timeout}. This may be the cause: {self.explain()}"
 
     def advise(self) -> str:
-        """Return a clause that says what to do."""
         if not self.was_seen:
             return "measure again"
         if self.is_crowded:

@@ -17,7 +17,6 @@ def format_prefix(number: int) -> str:
 
 
 def count_turns(raw: Raw) -> int:
-    """Return the number of turns that an attempt has planned."""
     return len(json.loads(raw[TURNS_FILE])) if TURNS_FILE in raw else 1
 
 

@@ -199,7 +199,6 @@ def confirm(first: Findings, repetition: Pair | None) -> Findings:
 
 
 def combine(parts: Iterable[Findings]) -> Findings:
-    """Return the findings of several pairs."""
     total = Findings()
     for part in parts:
         total.changes += part.changes

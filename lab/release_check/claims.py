@@ -64,7 +64,6 @@ def _keep_verdict(claim: Claim, reading: Reading) -> Reading:
 
 
 def get_verdict(attempt: Reading | None) -> Verdict | None:
-    """Return the verdict in an attempt of a :class:`ComparedClaim`, if there is one."""
     return attempt.judgements[0].verdict if attempt and attempt.judgements else None
 
 

@@ -56,7 +56,6 @@ class Job:
 
     @property
     def cell(self) -> Cell:
-        """The version that it measures."""
         return self.plan.cells[0]
 
     @property

@@ -50,12 +50,10 @@ class _Task:
 
 
 def locate_log(job: Job) -> Path:
-    """Return the file with all output of a job."""
     return LOGS / f"{name_experiment(job.folder)}-{job.cell.version}.log"
 
 
 def read_last_line(job: Job) -> str:
-    """Return the last line of a job's log that is not blank."""
     lines = locate_log(job).read_text(encoding="utf-8", errors="replace").strip().splitlines()
     return lines[-1] if lines else "starting"
 
@@ -68,7 +66,6 @@ class JobRunner:
         self._scheduler = Scheduler(self._create_process, lambda task: task.parallel)
 
     def add(self, jobs: Sequence[Job]) -> None:
-        """Queue jobs that are unfinished."""
         tasks = [*self._scheduler.waiting, *map(_Task.plan, jobs)]
         # The bundled experiment comes first. Short jobs come last, so that no long one ends up running alone.
         self._scheduler.waiting = sorted(

@@ -85,7 +85,6 @@ def describe_other_pods(stages: Sequence[str]) -> str:
 
 
 def list_claims(finding: Finding) -> list[Claim]:
-    """Return the bundled claims that state a finding."""
     return [claim for claim in _read_bundled_claims() if claim.id in finding.claims]
 
 
@@ -104,7 +103,6 @@ def _applies(name: str, cell: Cell) -> bool:
 
 
 def is_bundled_text(claims_text: str) -> bool:
-    """Return whether this is the text of the bundled CLAIM.md."""
     return claims_text == read_text(BUNDLED / "CLAIM.md")
 
 

@@ -47,5 +47,4 @@ def advise_edit(claim: Claim) -> str:
 
 
 def _normalize(expression: str) -> str:
-    """Return an expression with standard spaces and quotes."""
     return ast.unparse(ast.parse(expression, mode="eval"))

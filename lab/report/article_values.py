@@ -79,6 +79,5 @@ def compute_ratio(points: Points) -> float | None:
 
 
 def list_numbers(points: Points, stage: str, pod: str, quantity: str) -> list[float]:
-    """Return the published numbers of a quantity."""
     values = points.get((stage, pod, quantity), ())
     return [value for value in values if not isinstance(value, str)]

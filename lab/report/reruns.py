@@ -34,7 +34,6 @@ class Rerun:
 
     @property
     def provider(self) -> str:
-        """The name of the provider."""
         return self.example.environment.must_agree.get("provider", "")
 
     def list_arguments(self, nodes: Mapping[str, Any] | None = None, **further: object) -> list[str]:

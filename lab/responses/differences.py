@@ -81,17 +81,14 @@ class Difference:
 
     @property
     def path(self) -> str:
-        """Where the answers differ."""
         return self.found.path
 
     @property
     def a(self) -> str:
-        """The first value."""
         return self.found.a
 
     @property
     def b(self) -> str:
-        """The second value."""
         return self.found.b
 
     @property

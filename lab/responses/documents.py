@@ -90,7 +90,6 @@ def read_answers(raw: Raw) -> Answers:
 
 
 def _read_step_names(raw: Raw) -> dict[str, str]:
-    """Return the names of the steps by their number, if the stage has any."""
     with suppress(*MALFORMED):
         steps = json.loads(raw["plan.json"])["steps"]
         return {str(number): step["name"] for number, step in enumerate(steps, start=1)}

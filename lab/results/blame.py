@@ -34,7 +34,6 @@ class Inquiry:
     judged: Judged
 
     def blame_verdict(self, judgement: Judgement) -> Blame:
-        """Return the cause of an UNKNOWN verdict."""
         if doubt := judgement.withheld_by:
             return _BY_DOUBT.get(doubt.kind) or self._blame_gap(judgement.reads)
         return judgement.blame or self._blame_gap(judgement.reads)

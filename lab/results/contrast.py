@@ -119,7 +119,6 @@ def list_doubts(attempt: Reading) -> Contrast:
 
 
 def get_software(attempt: Attempt) -> dict[str, str]:
-    """Return the recorded versions of the node's software."""
     shown = attempt.environment.shown
     return {name: version for name, version in shown.items() if name in NODE_SOFTWARE}
 

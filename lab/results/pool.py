@@ -27,7 +27,6 @@ WORST_FIRST = (Verdict.FALSIFIED, Verdict.UNKNOWN, Verdict.MISSED, Verdict.HELD)
 
 
 def get_worst(verdicts: Iterable[Verdict]) -> Verdict | None:
-    """Return the worst verdict, or None if there is none."""
     return min(verdicts, key=WORST_FIRST.index, default=None)
 
 

@@ -130,11 +130,9 @@ class Attempt:
 
     @property
     def started_unix(self) -> float:
-        """The start time as a Unix timestamp."""
         return datetime.fromisoformat(self.started).timestamp()
 
     def raw(self) -> Raw:
-        """Return the raw output, by file name."""
         names = [name for name in self.files if name.startswith("raw/")]
         return _RawFiles(self, names)
 
@@ -492,7 +490,6 @@ def _verify(folder: Path, packed: archive.Files | None) -> tuple[tuple[str, ...]
 
 
 def _list_files(folder: Path) -> set[str]:
-    """Return the relative paths of all files below a folder."""
     names: set[str] = set()
     for parent, _, files in os.walk(folder):
         parts = Path(parent).relative_to(folder).parts

@@ -72,7 +72,6 @@ class PodResources:
         return block if any(map(is_pod_level_resource, names)) else None
 
     def with_containers(self, change: Callable[[Requirements], Requirements]) -> PodResources:
-        """Return a copy with ``change`` applied to every container."""
         return PodResources(
             containers=tuple(map(change, self.containers)),
             init_containers=tuple(map(change, self.init_containers)),
@@ -303,7 +302,6 @@ def require_mapping(parent: Mapping[str, Any], key: str) -> Mapping[str, Any]:
 
 
 def select_defaulting(spec: Mapping[str, Any], limit_ranges: Sequence[Mapping[str, Any]]) -> list[Mapping[str, Any]]:
-    """Return the LimitRanges that add a request or limit to a pod."""
     if not limit_ranges:
         return []
     plain = apply_defaults(spec, PodLevelDefaults.DROPPED)

@@ -84,7 +84,6 @@ class PodTree:
     branches: tuple[Branch, ...]
 
     def value(self, key: Key) -> int | str | None:
-        """Return one value of the tree."""
         container, file = key
         if container:
             for branch in self.branches:

@@ -61,7 +61,6 @@ def rank_by_priority(pods: Sequence[RankedPod]) -> Groups:
 
 
 def rank_by_usage(pods: Sequence[RankedPod]) -> Groups:
-    """Rank by larger usage, ignoring requests."""
     return _group_by(pods, lambda pod: -pod.usage_bytes)
 
 

@@ -154,7 +154,6 @@ def tell_worker(failures: Sequence[CellFailure]) -> None:
 
 
 def _read_json(file: Path) -> JSON:
-    """Return the JSON object in a file, or an empty dict if the file is missing."""
     return dict(json.loads(file.read_text())) if file.exists() else {}
 
 

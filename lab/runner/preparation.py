@@ -14,8 +14,6 @@ from lab.stages.common.collecting.context import PodGate
 
 
 class Images(Protocol):
-    """Container images that are on this machine."""
-
     @property
     def digests(self) -> Mapping[str, str]:
         """The digest of each image, by its reference."""

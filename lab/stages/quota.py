@@ -300,7 +300,6 @@ def _parse_usage(text: str) -> dict[str, Quota]:
 
 
 def _parse_pod_name(file: str) -> str:
-    """Return NAME from ``answer-NAME-MODE.json``."""
     name, _, _ = file.removeprefix("answer-").rpartition("-")
     return name
 

@@ -37,12 +37,10 @@ say = progress_display.say
 
 
 def set_quiet(is_quiet: bool) -> None:
-    """Switch progress output off or on."""
     progress_display.quiet = is_quiet
 
 
 def is_verbose() -> bool:
-    """Return whether ``--verbose`` was given."""
     return logging.getLogger("lab").isEnabledFor(logging.DEBUG)
 
 
@@ -108,7 +106,6 @@ def closing_lines(texts: Sequence[str], *, to_stderr: bool = False) -> Iterator[
 
 
 def show_json(value: Any) -> None:
-    """Print a value as JSON."""
     print(mask_secrets(json.dumps(value, indent=2, ensure_ascii=False)))
 
 
@@ -135,7 +132,6 @@ def _show_json_items(encoded_items: Iterator[str]) -> None:
 
 
 def show_table(columns: Sequence[str], rows: Sequence[Sequence[str]], *, has_margin: bool = True) -> None:
-    """Print a table that fits the terminal."""
     table = Table(box=None, padding=(0, 2, 0, 0), pad_edge=has_margin, header_style="bold")
     for column in columns:
         table.add_column(Text(sanitize(column)), overflow="fold")

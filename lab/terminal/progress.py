@@ -83,8 +83,6 @@ def _open_channels() -> tuple[_Channel, _Channel]:
 
 
 class TerminalDisplay(Display):
-    """Shows progress on standard error."""
-
     def __init__(self) -> None:
         self.quiet = False
         self._started = time.monotonic()
@@ -105,19 +103,15 @@ class TerminalDisplay(Display):
         self._print_line(text)
 
     def report_error(self, text: str) -> None:
-        """See :class:`lab.core.progress.Display`."""
         self._print_line(f"error: {text}")
 
     def notify(self, text: str) -> None:
-        """See :class:`lab.core.progress.Display`."""
         self._print_line(text)
 
     def end_with(self, text: str) -> None:
-        """See :class:`lab.core.progress.Display`."""
         self._closing_line = text
 
     def add_rental(self, rental: Rental) -> None:
-        """See :class:`lab.core.progress.Display`."""
         self._rentals.append(rental)
 
     def print_rentals(self) -> None:
@@ -127,7 +121,6 @@ class TerminalDisplay(Display):
         self._rentals = []
 
     def print_closing_line(self) -> None:
-        """Print the line from :meth:`end_with`, if there is one."""
         if self._closing_line:
             write_stderr(f"{sanitize(self._closing_line)}\n")
         self._closing_line = ""
@@ -143,7 +136,6 @@ class TerminalDisplay(Display):
         write_stderr(f"{line}\n")
 
     def update(self, row: str, status: str, seconds_left: float | None = None, *, is_announced: bool = False) -> None:
-        """See :class:`lab.core.progress.Display`."""
         if self._send("update", row, status, seconds_left):
             return
         if not is_announced and status != self._statuses.get(row):
@@ -151,19 +143,16 @@ class TerminalDisplay(Display):
         self._statuses[row] = status
 
     def update_count(self, row: str, status: str) -> None:
-        """See :class:`lab.core.progress.Display`."""
         now_s = time.monotonic()
         if now_s >= self._next_counts_s.get(row, now_s):
             self._next_counts_s[row] = now_s + (REDRAW_S if self._channel else COUNT_LINE_S)
             self.update(row, status)
 
     def pause(self, row: str, status: str) -> None:
-        """See :class:`lab.core.progress.Display`."""
         self._send("pause", row, status)
 
     @contextmanager
     def build(self, row: str, seconds: float) -> Iterator[None]:
-        """See :class:`lab.core.progress.Display`."""
         self._send("update", row, "starting", seconds)
         self._build_row = row
         status = "stopped"
@@ -176,7 +165,6 @@ class TerminalDisplay(Display):
 
     @contextmanager
     def live(self, *, fork: bool = False) -> Iterator[None]:
-        """See :class:`lab.core.progress.Display`."""
         is_logging = logging.getLogger("lab").isEnabledFor(logging.DEBUG)
         if self.quiet or is_logging or not sys.stderr.isatty() or not Console(stderr=True).is_interactive:
             yield

@@ -59,7 +59,6 @@ def iter_titled(spec: Mapping[str, Any], pod: PodResources) -> Iterator[tuple[st
 
 
 def is_in_bytes(name: str) -> bool:
-    """Return whether a resource is measured in bytes."""
     return name in ("memory", "ephemeral-storage") or name.startswith(HUGE_PAGES)
 
 
@@ -82,7 +81,6 @@ def format_memory(size: int) -> str:
 
 
 def format_resource(name: str) -> str:
-    """Return the name of a resource for use in a sentence."""
     return "CPU" if name == "cpu" else name
 
 

@@ -8,7 +8,6 @@ from labtools.admission.notation import get_name
 
 
 def find_runtime_class(spec: Object, runtime_classes: Sequence[Object]) -> Object | None:
-    """Return the pod's RuntimeClass, if it is among ``runtime_classes``."""
     return next((obj for obj in runtime_classes if get_name(obj) == spec.get("runtimeClassName")), None)
 
 

@@ -38,11 +38,9 @@ class Definition:
         return f"{self.plural}.{self.prefix}{self.group}"
 
     def serves(self, resource: Object) -> bool:
-        """Return whether it has the API version of a resource."""
         return resource["apiVersion"].rpartition("/")[2] in self.versions
 
     def build(self) -> JSON:
-        """Return the object to create."""
         written = self.copies[0].value
         annotations = get_mapping(get_mapping(written, "metadata"), "annotations")
         metadata = {"name": self.name, "annotations": annotations}
@@ -50,7 +48,6 @@ class Definition:
 
 
 def list_definitions(parts: Iterable[Part]) -> list[Definition]:
-    """Return the distinct definitions among some parts."""
     by_name: dict[tuple[str, str], list[Definition]] = {}
     for part in parts:
         if isinstance(part, ObjectPart) and part.gap is None and part.group_kind == GROUP_KIND:

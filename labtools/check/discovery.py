@@ -22,7 +22,6 @@ class Resource:
     is_namespaced: bool
 
     def locate(self, namespace: str = "") -> str:
-        """Return the path of the collection."""
         scope = f"/namespaces/{namespace}" if self.is_namespaced else ""
         return f"{locate_version(self.api_version)}{scope}/{self.plural}"
 
@@ -80,5 +79,4 @@ class Discovery:
 
 
 def locate_version(api_version: str) -> str:
-    """Return the path of an API version."""
     return f"/apis/{api_version}" if "/" in api_version else f"/api/{api_version}"

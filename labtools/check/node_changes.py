@@ -28,11 +28,9 @@ class NodeChange:
 
     @property
     def url(self) -> str:
-        """The address of the pull request that has caused it."""
         return f"https://github.com/kubernetes/kubernetes/pull/{self.pull_request}"
 
     def is_in(self, cell: Cell) -> bool:
-        """Return whether a version has this behaviour."""
         return self.first_minor <= cell.minor and (self.last_minor is None or cell.minor <= self.last_minor)
 
 

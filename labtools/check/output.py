@@ -78,7 +78,6 @@ def _count_classes(verdict: CheckVerdict) -> str:
 
 
 def write_heading(comparison: Comparison, verdict: CheckVerdict) -> str:
-    """Return the sentence that sums up a comparison."""
     cells = {cell for cell in (comparison.before, comparison.now) if cell}
     judged = [result for result in verdict.judged if result.is_object]
     compared = sum(cells <= result.answers.keys() for result in judged)

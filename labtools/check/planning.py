@@ -37,7 +37,6 @@ class Questions:
 
 
 def plan_questions(source: InputParts, renderings: Sequence[ChartRendering] = ()) -> Questions:
-    """Return the questions about an input whose charts have these renderings."""
     read = [*source.parts, *(part for rendering in renderings for part in rendering.parts)]
     objects = [part for part in read if isinstance(part, ObjectPart)]
     parts = [*objects, *derive_pods(objects)]

@@ -132,5 +132,4 @@ def list_stand_ins(obj: Object) -> Iterator[JSON]:
 
 
 def build_object(api_version: str, kind: str, name: Any, **fields: Any) -> JSON:
-    """Return an object with a name and these fields."""
     return {"apiVersion": api_version, "kind": kind, "metadata": {"name": name}, **fields}

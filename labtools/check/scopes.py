@@ -62,7 +62,6 @@ class ScopeIndex:
             self._scopes.add_unit(unit.name, unit.workload_sources, is_chart=unit.is_chart)
 
     def find(self, part: ObjectPart) -> Scope:
-        """Return the scope of an object or a pod."""
         key = (_name_output(part), part.namespace)
         if key not in self._found:
             self._found[key] = _build_scope(self._list_reaching(part), part)

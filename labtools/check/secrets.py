@@ -15,7 +15,6 @@ _NOT_SHOWN = "the rest is not shown for a Secret"
 
 
 def mask_one(text: str, secret: Object) -> str:
-    """Return a text without any value of a Secret."""
     body = {key: value for key, value in secret.items() if key not in ("apiVersion", "kind", "type")}
     values = {str(number): value for number, value in enumerate(_list_values(body)) if value != get_name(secret)}
     return Masker([{"kind": "Secret", "metadata": {"name": get_name(secret)}, "stringData": values}]).mask(text)

@@ -44,7 +44,6 @@ class ServerAnswer:
 
     @property
     def qos(self) -> str | None:
-        """The QoS class, if it is an admitted pod."""
         qos = get_mapping(self.stored, "status").get("qosClass")
         return str(qos) if qos and self.stored.get("kind") == "Pod" else None
 

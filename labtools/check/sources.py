@@ -32,6 +32,5 @@ def list_unmatched_policies(asked: Sequence[Questions]) -> list[UnmatchedPolicy]
 
 
 def list_quotas(asked: Sequence[Questions]) -> list[str]:
-    """Return the names of the ResourceQuotas that reach a pod."""
     pods = [entry for questions in asked for entry in questions.submissions if entry.obj.get("kind") == "Pod"]
     return sorted({name for pod in pods for name in pod.scope.quotas})

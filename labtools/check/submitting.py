@@ -137,7 +137,6 @@ def _refuse(entry: Submission, outcome: RequestOutcome, served: Sequence[str] = 
 
 
 def _combine(answers: Sequence[ServerAnswer]) -> ServerAnswer:
-    """Return one answer for those of several definitions."""
     if failed := [answer for answer in answers if answer.outcome is RequestOutcome.FAILED]:
         return failed[0]
     if len({answer.causes for answer in answers}) == 1:

@@ -83,7 +83,6 @@ class ClusterReader:
         return str(self._get("version").get("gitVersion"))
 
     def get_default_namespace(self) -> str:
-        """Return the namespace of the kubeconfig context."""
         result = self._view_config(".contexts[0].context.namespace")
         return result.stdout.decode(errors="replace").strip() or "default"
 

@@ -26,8 +26,6 @@ class Throttling:
 
 @dataclass(frozen=True, slots=True)
 class CadvisorCgroup:
-    """A cgroup as cAdvisor reports it."""
-
     files: Files
     throttling: Throttling | None
     oom_events: int | None = None

@@ -59,7 +59,6 @@ class Fault(enum.Enum):
 
     @property
     def gap(self) -> Gap:
-        """The gap that it leaves."""
         return Gap.TOOL_MISSING if self is Fault.MISSING else Gap.TOOL_FAILED
 
 

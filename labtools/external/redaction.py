@@ -40,7 +40,6 @@ def hide_credentials(text: str) -> str:
 
 
 def mentions_secret(text: str) -> bool:
-    """Return whether a text may define a Secret."""
     return "secret" in _NO_DEFINITION.sub("", text.lower())
 
 

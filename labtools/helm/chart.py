@@ -37,14 +37,12 @@ class Location(NamedTuple):
     member: str = ""
 
     def join(self, name: str) -> Location:
-        """Return the location of a file in this directory."""
         if self.member:
             return Location(self.file, f"{self.member}/{name}")
         return Location(os.path.normpath(os.path.join(self.file, name)))
 
     @property
     def name(self) -> str:
-        """The name of the file on disk, for display."""
         return format_file_name(self.file)
 
 
@@ -81,17 +79,14 @@ class Chart:
 
     @property
     def is_packed(self) -> bool:
-        """Whether it is in an archive."""
         return self._members is not None
 
     @property
     def name(self) -> str:
-        """Its name in ``Chart.yaml``."""
         return str(self._metadata.get("name"))
 
     @property
     def version(self) -> str:
-        """Its version in ``Chart.yaml``."""
         return str(self._metadata.get("version"))
 
     @property
@@ -101,7 +96,6 @@ class Chart:
 
     @classmethod
     def open(cls, path: str, link_rule: LinkRule | None = None) -> Chart:
-        """Return the chart in a directory or an archive."""
         location = Location(os.path.normpath(path))
         if os.path.isdir(path):
             return cls(location, link_rule=link_rule)
@@ -111,7 +105,6 @@ class Chart:
 
     @classmethod
     def unpack(cls, archive: Location, data: bytes, depth: int = 0) -> Chart:
-        """Return the chart in the bytes of an archive."""
         folder, members = read_archive(data)
         inner = f"{archive.member}/{folder}" if archive.member else folder
         chart = cls(Location(archive.file, inner), members, depth)
@@ -120,7 +113,6 @@ class Chart:
         return chart
 
     def read(self, name: str) -> str | None:
-        """Return the text of a file, or None if there is none."""
         with suppress(UnreadableText):
             if self._members is not None:
                 return decode_text(self._members[name], name) if name in self._members else None
@@ -149,7 +141,6 @@ class Chart:
 
     @cached_property
     def values(self) -> Object:
-        """The default values."""
         return parse_mapping(self.read("values.yaml") or "")
 
     @cached_property
@@ -213,7 +204,6 @@ class Chart:
             yield from dependency.chart.walk((*path, dependency))
 
     def may_read(self, name: str) -> bool:
-        """Return whether a template may read a file of the chart through ``.Files``."""
         return any(fnmatch.fnmatchcase(name, pattern) for pattern in self._file_patterns)
 
     def names_file(self, name: str) -> bool:
@@ -231,7 +221,6 @@ class Chart:
         return {key for text in self.templates.values() for key in re.findall(r"\.Values\.(\w+)", text)}
 
     def list_read_files(self) -> list[str]:
-        """Return the files that a template may read."""
         if not self._file_patterns:
             return []
         names = list(self._members) if self._members is not None else self._list_files(".")
@@ -351,7 +340,6 @@ def is_remote(dependency: Object) -> bool:
 
 
 def parse_mapping(text: str) -> Object:
-    """Return the first mapping of a YAML text, or an empty one."""
     for item in read(text, ""):
         if isinstance(item, Item):
             value: Object = item.value

@@ -29,7 +29,6 @@ class Template:
 
     @property
     def location(self) -> Location:
-        """Where it is stored."""
         return self.chart.location.join(self.name)
 
     @property

@@ -24,5 +24,4 @@ def _is_chart(folder: Path) -> bool:
 
 
 def name_in_chart(file: str, chart: str) -> str:
-    """Return the path of a file relative to a chart."""
     return os.path.relpath(file, chart).replace(os.sep, "/")

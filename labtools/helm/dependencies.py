@@ -43,7 +43,6 @@ class ChartDownloader:
                 part.add_downloads(self._fetch(folder, _read_metadata(part), part.declared))
 
     def fetch_chart(self, name: str, repository: str, version: str) -> bytes:
-        """Return the archive of one chart."""
         declared = [{"name": name, "repository": repository.rstrip("/"), "version": version or "*"}]
         parent = {"apiVersion": "v2", "name": "parent", "version": "1.0.0", "dependencies": declared}
         return b"".join(self._fetch("/parent", {CHART_FILE: json.dumps(parent)}, declared))

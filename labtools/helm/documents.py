@@ -97,7 +97,6 @@ class Document:
     """Whether indented text follows its kind."""
 
     def has_line(self, index: int) -> bool:
-        """Return whether a line of the template belongs to it."""
         return self.start <= index < self.start + len(self.lines)
 
     def may_render(self, kind: str, name: str) -> bool:
@@ -108,7 +107,6 @@ class Document:
 
     @property
     def pod_kinds(self) -> list[str]:
-        """The literal kinds that are not known to have no pod."""
         return [kind for kind in self.kinds if "{{" not in kind and not self._is_kind_without_pods(kind)]
 
     @property
@@ -139,7 +137,6 @@ def _may_print(written: str, value: str) -> bool:
 
 
 def may_contain_pod(text: str) -> bool:
-    """Return whether a template outside of a chart may contain a pod."""
     if _FOREIGN_INCLUDE.search(text):
         return True
     return any(document.may_contain_pod for document in split_documents(join_actions(text)))

@@ -26,7 +26,6 @@ class Charts:
         return Charts, (self.link_rule,)
 
     def open(self, chart: str) -> Chart:
-        """Return the chart in a directory or an archive."""
         path = os.path.normpath(chart)
         if path not in self._opened:
             self._opened[path] = Chart.open(path, self.link_rule)
@@ -43,7 +42,6 @@ class Charts:
         return files.may_read(name) and "{{" in (files.read(name) or "")
 
     def _is_template(self, file: str) -> bool:
-        """Return whether a chart may render a file."""
         chart = self.find(os.path.dirname(file))
         if chart is None:
             return False

@@ -48,7 +48,6 @@ def _mentions_version(text: str) -> bool:
 
 
 def describe_failure(errors: Mapping[Minors, str], groups: int) -> str:
-    """Return the first error, with its versions unless all have failed."""
     minors = [minor for group in errors for minor in group]
     first = next(iter(errors.values()))
     if len(errors) == groups:

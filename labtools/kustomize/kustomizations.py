@@ -158,7 +158,6 @@ class Kustomizations:
         return self._loaded[folder]
 
     def _load_listed(self, files: Iterable[str]) -> dict[str, Kustomization]:
-        """Return the kustomizations among some files, by directory."""
         loaded = {}
         for file in files:
             if os.path.basename(file) not in NAMES:
@@ -209,7 +208,6 @@ class Kustomizations:
         return bool(entry.namespace or entry.patches or entry.components) or any(map(os.path.isdir, entry.resources))
 
     def format_build(self, root: str) -> str:
-        """Return the command that builds a root."""
         folder = f"./{root}" if REMOTE_BASE.match(root) else format_argument(root)
         return shlex.join(["kubectl", "kustomize", *sorted(self._flags[root]), folder])
 
@@ -310,7 +308,6 @@ def _extend_inclusion(outer: Inclusion, members: Iterable[Kustomization]) -> Inc
 
 
 def find_file_name(folder: str) -> str | None:
-    """Return the name of the kustomization file in a directory, if it has one."""
     for name in NAMES:
         if os.path.isfile(os.path.join(folder, name)):
             return name

@@ -88,7 +88,6 @@ class Kustomize:
     traces_origins: bool = False
 
     def build_all(self, planned: Sequence[KustomizeBuild]) -> list[KustomizeBuild]:
-        """Return each kustomization with its output."""
         jobs = [_Job(build.folder, build.references) for build in planned]
         try:
             with scratch_directory("lab-render-") as scratch:

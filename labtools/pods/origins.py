@@ -17,7 +17,6 @@ _NAMED_CHARTS: FileGroup = ("named", "charts")
 
 
 def is_helm_output(file: str) -> bool:
-    """Return whether a name stands for the output of a chart."""
     return file.startswith(HELM) and not os.path.isfile(file)
 
 
@@ -36,7 +35,6 @@ class Origins:
         self._named.add(file)
 
     def find_group(self, file: str) -> FileGroup | None:
-        """Return the group that a file belongs to, if any."""
         if file == _CLUSTER:
             return None
         if is_helm_output(file):

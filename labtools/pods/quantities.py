@@ -59,7 +59,6 @@ def remove_placeholders(spec: dict[str, Any]) -> None:
 
 
 def find_invalid_quantity(spec: dict[str, Any]) -> tuple[KeyPath, Any] | None:
-    """Return the path and value of the first invalid quantity."""
     for path, owner in _find_resource_owners(spec):
         for key in ("requests", "limits"):
             entries = get_mapping(get_mapping(owner, "resources"), key)

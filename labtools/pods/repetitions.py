@@ -20,8 +20,6 @@ _CONTEXT_KINDS = ("Namespace", ACCOUNT, *NAMESPACED_KINDS, *CLUSTER_KINDS, *PROG
 
 @dataclass(frozen=True)
 class BuiltObject:
-    """A document of the output."""
-
     excerpt: Excerpt
     kind: str
     name: str

@@ -420,6 +420,5 @@ def has_pods(item: Item) -> bool:
 
 
 def select_security_labels(namespace: Object) -> dict[str, Any]:
-    """Return the labels of a Namespace that configure Pod Security admission."""
     labels = get_mapping(get_mapping(namespace, "metadata"), "labels")
     return {key: value for key, value in labels.items() if key.startswith(POD_SECURITY)}

@@ -21,8 +21,6 @@ _LISTING_KEYS = {"apiVersion", "kind", "metadata", "namespace", "resources", "ba
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class BuiltSource(Source):
-    """The output of a ``build``."""
-
     build: KustomizeBuild
     read_objects: Callable[[str], Sequence[Item]]
 

@@ -42,8 +42,6 @@ class Variant:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ChartInput:
-    """A chart, and its renderings."""
-
     folder: str
     chart: Chart
     variants: Sequence[Variant]
@@ -57,8 +55,6 @@ class ChartInput:
 
 @dataclass
 class FoundCharts:
-    """The charts of an input, and the files that belong to them."""
-
     inputs: list[ChartInput] = field(default_factory=list)
     gaps: list[Unjudged] = field(default_factory=list)
     files: dict[object, str] = field(default_factory=dict)
@@ -95,7 +91,6 @@ class ChartFinder:
     renders: bool
 
     def find(self) -> FoundCharts:
-        """Return the charts with their values, and the files that belong to them."""
         found = FoundCharts()
         chart_files = [path for path, _ in self.listing.files.values() if os.path.basename(path) == CHART_FILE]
         whole = [str(Path(os.path.normpath(path)).parent) for path in chart_files]

@@ -23,8 +23,6 @@ _GIT_TIMEOUT_S = 10
 
 
 class ListedFile(NamedTuple):
-    """A file, and whether an argument names it."""
-
     path: str
     named: bool
 
@@ -165,7 +163,6 @@ class Listing:
 
 
 def is_manifest(file: str) -> bool:
-    """Return whether a file has the name of a manifest or of a kustomization."""
     return file.lower().endswith(MANIFEST_SUFFIXES) or os.path.basename(file) in NAMES
 
 

@@ -60,7 +60,6 @@ class DeployedUnit:
 
     @classmethod
     def from_file(cls, file: str) -> DeployedUnit:
-        """Return the unit that is one file."""
         return cls(name=file, folder=os.path.dirname(file) or ".")
 
     @property
@@ -98,7 +97,6 @@ class ObjectPart:
 
     @property
     def value(self) -> Object:
-        """Its content."""
         value: Object = self.item.value
         return value
 

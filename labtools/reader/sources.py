@@ -54,12 +54,10 @@ class Source:
 
     @classmethod
     def from_file(cls, text: str, file: str, *, named: bool = True) -> Source:
-        """Return the source that is a whole file."""
         return cls(file=file, excerpts=[Excerpt(text, file)], unit=DeployedUnit.from_file(file), named=named)
 
     @property
     def text(self) -> str:
-        """All its documents."""
         return "---\n".join(excerpt.text for excerpt in self.excerpts)
 
     def attribute_to(self, file: str) -> Source:
@@ -110,7 +108,6 @@ class Source:
 
 
 def get_item(document: ObjectPart | Item) -> Item:
-    """Return the content of a document, and where it is."""
     return document.item if isinstance(document, ObjectPart) else document
 
 

@@ -21,8 +21,6 @@ STDIN = "<stdin>"
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class InputSelection:
-    """What to read."""
-
     listing: Listing = field(default_factory=Listing)
     namespace: str | None = None
     renders: bool = False
@@ -90,13 +88,11 @@ class InputReader:
 
 
 def require_paths(paths: Sequence[str]) -> None:
-    """Raise UsageError for an argument that does not exist."""
     for path in paths:
         if path != "-" and not os.path.lexists(path):
             raise UsageError(f"{format_file_name(path)}: there is no such file or directory")
 
 
 def require_namespace(name: str | None) -> None:
-    """Raise UsageError unless the value of ``-n`` can be the name of a namespace."""
     if name is not None and not re.fullmatch("(?!-)[a-z0-9-]{1,63}(?<!-)", name):
         raise UsageError(f"-n {name!r} cannot be a namespace: pass one name of a-z, 0-9 and inner hyphens, or omit -n")

@@ -102,7 +102,6 @@ class Culprit:
         return [text for text, _ in counts.most_common()]
 
     def as_json(self) -> JSON:
-        """Return the JSON representation."""
         return {
             "cause": self.name,
             "producer": str(self.diagnoses[0].producer or "") or None,
@@ -156,7 +155,6 @@ class Report:
 
     @property
     def warnings(self) -> list[ScanDiagnosis]:
-        """The diagnoses that have a warning."""
         return [diagnosis for diagnosis in self.diagnoses if diagnosis.warning]
 
     @property
@@ -368,7 +366,6 @@ def _name_rendered(diagnoses: Sequence[ScanDiagnosis]) -> str:
 
 
 def _name_first(diagnoses: Sequence[ScanDiagnosis]) -> str:
-    """Name the first object, and count the others."""
     first, *others = dict.fromkeys(map(format_subject, diagnoses))
     return f"{first} and {len(others)} more" if others else first
 

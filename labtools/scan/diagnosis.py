@@ -112,12 +112,10 @@ class ScanDiagnosis:
 
     @property
     def location(self) -> SourceLine:
-        """Where it was read."""
         return SourceLine(self.file, self.line, self.member)
 
     @property
     def where(self) -> str:
-        """``file:line``."""
         return str(self.location)
 
     @property

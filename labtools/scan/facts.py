@@ -98,7 +98,6 @@ class Facts:
 
     @functools.cached_property
     def situation(self) -> Situation:
-        """The situation that the facts describe."""
         differs = self.created != self.right
         cured = self.cured and self.empty
         if self.stored not in (None, self.right) and (not differs or self.is_right_today or cured):

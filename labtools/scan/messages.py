@@ -27,12 +27,10 @@ _RULES = {
 
 
 def describe_rule(reason: str) -> str:
-    """Return the title of all findings with a reason."""
     return _RULES.get(reason, reason)
 
 
 def format_message(diagnosis: ScanDiagnosis, overlays: Sequence[str] = ()) -> str:
-    """Return the message for a finding or a warning."""
     if diagnosis.affected is False:
         return f"{format_subject(diagnosis)}: {diagnosis.warning}"
     problem = _describe_problem(diagnosis)
@@ -58,7 +56,6 @@ def format_overlays(overlays: Sequence[str]) -> str:
 
 
 def join_fixes(fixes: tuple[str, ...]) -> str:
-    """Join the primary fixes into one line."""
     return "; ".join(select_primary(fixes))
 
 

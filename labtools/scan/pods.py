@@ -139,13 +139,11 @@ class PodDiagnoses:
         return diagnosis
 
     def add(self, diagnosis: ScanDiagnosis) -> None:
-        """Record the diagnosis of a template or of a runner."""
         cured = self._report.cured and diagnosis.file == "cluster"
         self._results.append(adjust_to_cluster(diagnosis, self._report.minor, cured=cured))
 
 
 def _describe_invalid_spec(workload: Workload, error: ParseError) -> Unjudged:
-    """Return an error that points to the invalid quantity of a pod spec, or else to the spec."""
     spec: Any = workload.spec
     path = workload.path
     cause = f"invalid pod spec: {error}"

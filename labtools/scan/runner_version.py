@@ -26,13 +26,11 @@ def infer_versions(objects: Sequence[Any]) -> tuple[str, ...]:
 
 
 def find_runner_containers(spec: Mapping[str, Any]) -> list[Mapping[str, Any]]:
-    """Return the containers that run GitLab Runner."""
     containers = list_mappings(spec, "containers")
     return [container for container in containers if "gitlab-runner:" in str(container.get("image"))]
 
 
 def find_job_version(spec: Mapping[str, Any]) -> str:
-    """Return the version of the runner that created a job pod, or an empty string."""
     for container in list_mappings(spec, "containers"):
         for variable in list_mappings(container, "env"):
             if variable.get("name") == "CI_RUNNER_VERSION":

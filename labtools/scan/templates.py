@@ -158,7 +158,6 @@ def find_block_includes(chart: Chart, text: str) -> Iterator[tuple[str, ...]]:
 
 @functools.lru_cache(1)
 def _read_definitions(chart: Chart) -> dict[str, _Definition]:
-    """Return the named templates by their quoted names."""
     definitions = {}
     for part, _ in chart.walk():
         for file, text in part.templates.items():

@@ -88,7 +88,6 @@ def _read_account_settings(workload: Workload) -> JSON:
 
 
 def add_namespace_warnings(workloads: Sequence[Workload]) -> list[Workload]:
-    """Return the workloads with warnings about the namespaces in which they will run."""
     result = []
     for workload, namespace in zip(workloads, namespaces.assign(workloads), strict=True):
         warnings = (*workload.warnings, *map(ScopeWarning, namespaces.list_warnings(workload, namespace)))

@@ -34,7 +34,6 @@ _REFERENCES = {
 
 
 def read_minor(context: str | None, kubeconfig: str | None) -> int:
-    """Return the minor version of the cluster."""
     try:
         return parse_minor(ClusterReader(context, kubeconfig).get_version())
     except (NoClusterError, KubectlError) as error:

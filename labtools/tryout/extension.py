@@ -55,7 +55,6 @@ def _list_due(assessment: Assessment) -> tuple[Indication, ...]:
 
 
 def describe_wait(watch: Round, name: str, assessment: Assessment, remaining_s: float) -> str:
-    """Say what the lab waits for."""
     pod = watch.pods[name]
     if pod.awaits_hook_output:
         return "its postStart hook has failed, and the kubelet has not reported its output yet"

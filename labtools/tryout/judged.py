@@ -40,7 +40,6 @@ class VersionAnswers:
         return OwnerRejection(reasons, spares_pod=is_served and is_partial(workload.owner)) if reasons else None
 
     def find_class(self, workload: Workload) -> str | None:
-        """Return the class of a workload's pod."""
         answer = self._answers.get(workload.key if workload.is_pod else workload.key + POD)
         return answer.qos if answer else None
 
@@ -69,12 +68,10 @@ class Judged:
         self.by_version = by_version
 
     def list_classes(self, workload: Workload) -> dict[Cell, str]:
-        """Return the class of a workload's pod on each version that admits it."""
         classes = {cell: answers.find_class(workload) for cell, answers in self.by_version.items()}
         return {cell: qos for cell, qos in classes.items() if qos}
 
     def is_rejected(self, workload: Workload) -> bool:
-        """Return whether a version has said what is wrong with a workload."""
         return any(answers.find_rejection(workload) for answers in self.by_version.values())
 
     def drop_unused_classes(self, workload: Workload) -> Workload:

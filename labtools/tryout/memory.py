@@ -98,7 +98,6 @@ def _divide(count: int | None, unit: int) -> float | None:
 
 
 def select_last_instance(samples: Sequence[Sample]) -> list[Sample]:
-    """Return the samples since the last start of a container."""
     return [sample for sample in samples if sample.instance == samples[-1].instance]
 
 

@@ -108,16 +108,13 @@ class Cgroups(Mode):
 
     @property
     def needs_pods(self) -> bool:
-        """See :class:`Mode`."""
         return self.keeps
 
     @property
     def takes_turns(self) -> bool:
-        """See :class:`Mode`."""
         return not self.keeps
 
     def list_stages(self, workloads: Sequence[Workload]) -> tuple[Stage, ...]:
-        """See :class:`Mode`."""
         return (TRY_STAGE,)
 
 
@@ -127,13 +124,11 @@ class Cpu(Mode):
     def measure_needs(
         self, experiment: Experiment, workloads: Sequence[Workload], most_cpus: int | None
     ) -> sizing.Size:
-        """See :class:`Mode`."""
         if len({experiment.cases[name].namespace for name in experiment.pods}) > 1:
             raise UsageError("--cpu needs pods with the same LimitRanges: select one namespace with -n")
         return sizing.Size(cpus=max(compute_required_cpus(experiment).values()))
 
     def list_stages(self, workloads: Sequence[Workload]) -> tuple[Stage, ...]:
-        """See :class:`Mode`."""
         return TRY_STAGE, by_name["cpu"]
 
 
@@ -157,7 +152,6 @@ class Watch(Mode):
         return installed
 
     def build_tables(self) -> dict[str, JSON]:
-        """See :class:`Mode`."""
         kubelet = {"volumeStatsAggPeriod": VOLUME_PERIOD}
         watch = {"duration_s": self.duration_s} if self.duration_s else {}
         return super().build_tables() | {"kubelet": kubelet, "stages": {"watch": watch}}
@@ -178,7 +172,6 @@ class Watch(Mode):
         return (build_extended_stage(workloads),)
 
     def show(self, shown: Shown) -> int:
-        """See :class:`Mode`."""
         return images.show(shown.workloads, shown.titles, shown.readings)
 
     def show_unfinished(self, shown: Shown, error: BaseException) -> None:
@@ -196,15 +189,12 @@ class FindLimit(Watch):
     compares = False
 
     def enlarge(self, experiment: Experiment, workloads: Sequence[Workload]) -> Experiment:
-        """See :class:`Mode`."""
         return sizing.add_room_to_grow(experiment, workloads)
 
     def list_stages(self, workloads: Sequence[Workload]) -> tuple[Stage, ...]:
-        """See :class:`Mode`."""
         return (SEARCH_STAGE,)
 
     def show(self, shown: Shown) -> int:
-        """See :class:`Mode`."""
         return limit.show(shown.workloads, shown.titles, shown.readings)
 
     def show_unfinished(self, shown: Shown, error: BaseException) -> None:

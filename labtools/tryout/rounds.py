@@ -218,7 +218,6 @@ def _blame_wrong_ports(pod: WatchedPod) -> WatchedPod:
 
 
 def parse_round(raw: Raw) -> Round:
-    """Parse one item of :func:`split_raw`."""
     watched = parse(raw)
     record = json.loads(raw.get(ROUND_FILE, "{}"))
     stored = parse_pod_list(raw["pods-1.json"], "pods-1.json")

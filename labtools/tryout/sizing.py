@@ -128,7 +128,6 @@ def sum_requests(workloads: Sequence[Workload]) -> tuple[Fraction, Fraction]:
 
 
 def measure_storage_mib(workload: Workload) -> Fraction:
-    """Return the ephemeral storage that a pod requests."""
     return sum(_iter_requests([workload], "ephemeral-storage"), Fraction(0)) / MIB
 
 

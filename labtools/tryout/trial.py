@@ -41,7 +41,6 @@ class Trial:
         return local.find_cpu_limit() if local.engine() == USER_MODE else None
 
     def open_local_provider(self) -> LocalProvider:
-        """Return a provider of local nodes with the CPUs of ``--node-cpus``."""
         options = NodeOptions(vcpus=self.flags.node_cpus)
         return LocalProvider(self.nodes.cache, self.flags.artifacts, options, console.say)
 

@@ -32,7 +32,6 @@ class Room(NamedTuple):
     storage_mib: Fraction = Fraction(0)
 
     def subtract(self, request: Room) -> Room:
-        """Return what a request leaves."""
         return Room(
             cpus=self.cpus - request.cpus,
             memory_mib=self.memory_mib - request.memory_mib,
@@ -41,7 +40,6 @@ class Room(NamedTuple):
         )
 
     def holds(self, request: Room) -> bool:
-        """Return whether a request fits."""
         left = self.subtract(request)
         return left.pods >= 0 and min(left.cpus, left.memory_mib, left.storage_mib) >= 0
 
@@ -86,7 +84,6 @@ def plan_turns(workloads: Sequence[Workload], chosen: Size, most_cpus: int | Non
 
 
 def plan_remote_turns(workloads: Sequence[Workload], machine: MachineSize) -> list[list[Workload]]:
-    """Return the turns on a droplet or a host."""
     requests = [_measure_request(workload, sizing.ANY) for workload in workloads]
     memory_mib = min(machine.memory_mib, sizing.find_memory_limit())
     room = Room(

@@ -51,7 +51,6 @@ def _describe(workload: Workload, judged: Judged) -> str:
 
 
 def describe_for_json(pod: Unmeasured, judged: Judged) -> JSON:
-    """Return an entry of ``not_measured``."""
     workload = pod.workload
     return {
         "name": workload.title,

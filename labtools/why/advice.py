@@ -64,7 +64,6 @@ def spell_out(spec: Mapping[str, Any], change: ResourceChange, notation: Notatio
 
 
 def apply_changes(spec: Mapping[str, Any], changes: Sequence[ResourceChange]) -> dict[str, Any]:
-    """Return a copy of the spec with the ``whole`` of each change pasted in."""
     changed = dict(spec)
     for change in changes:
         *parents, key = change.path

@@ -54,7 +54,6 @@ class Diagnosis:
     limits: Sequence[MemoryLimit] = ()
 
     def as_json(self) -> dict[str, Any]:
-        """Return the JSON representation."""
         incident = self.incident
         limits = {limit.level: math.ceil(limit.size) for limit in self.limits}
         return {
@@ -115,7 +114,6 @@ def _diagnose_group(record: PodRecord, group: Sequence[Incident], explainer: Exp
 
 
 def _format_try_command(record: PodRecord, pod: str, explainer: Explainer) -> str:
-    """Return the `lab try` command that reads one of a record's pods."""
     workloads_in_file = explainer.workloads_per_file.get(record.file, 0)
     if 0 < workloads_in_file <= MAX_TRIED and os.path.isfile(record.file):
         path = f"./{record.file}" if record.file.startswith("-") else record.file

@@ -31,11 +31,9 @@ class VersionAnswer:
 
     @property
     def versions(self) -> str:
-        """The versions, formatted for display."""
         return format_versions(self.minors)
 
     def as_json(self) -> dict[str, Any]:
-        """Return the JSON representation."""
         versions = [f"1.{minor}" for minor in self.minors]
         if self.refused:
             return {"versions": versions, "refused": list(self.refused)}
@@ -68,7 +66,6 @@ class Explanation:
     recreated: Mapping[str, Sequence[int]] = field(default_factory=dict)
 
     def as_json(self) -> dict[str, Any]:
-        """Return the JSON representation."""
         if self.error:
             return {"error": self.error}
         recreated = {}

@@ -103,7 +103,6 @@ def _find_unlimited_container(spec: Mapping[str, Any], pod: PodResources, resour
 
 
 def format_legend(node: NodeRules) -> str:
-    """Describe the two ``cpu.weight`` formulas."""
     return (
         f"One CPU is 1024 shares. The kubelet converts a pod's shares to a weight with {WEIGHTS[LINEAR.name]}, "
         f"runc a container's with {WEIGHTS[node.formula.name]}, so the same request gives two weights."

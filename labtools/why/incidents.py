@@ -38,7 +38,6 @@ class IncidentKind(StrEnum):
 
     @property
     def rank(self) -> int:
-        """The position in the order of seriousness."""
         return list(IncidentKind).index(self)
 
 
@@ -81,7 +80,6 @@ class Incident(NamedTuple):
 
 
 def read_incidents(pod: Object, status: Object) -> tuple[Incident, ...]:
-    """Return the incidents in the status of a pod, for each container and for the pod itself."""
     incidents = []
     disruption = _read_disruption(pod, status)
     if disruption:
@@ -104,7 +102,6 @@ def read_incidents(pod: Object, status: Object) -> tuple[Incident, ...]:
 
 
 def is_eviction_or_oom_kill(pod: Object) -> bool:
-    """Return whether a pod was evicted or has an OOM-killed container."""
     incidents = read_incidents(pod, get_mapping(pod, "status"))
     return any(incident.kind in (IncidentKind.OOM_KILL, IncidentKind.EVICTION) for incident in incidents)
 
@@ -256,7 +253,6 @@ def _is_stopped_with_pod(pod: Object, container: str) -> bool:
 
 
 def _has_default_limit(pod: Object, container: str) -> bool:
-    """Return whether a LimitRange has set the memory limit of a container."""
     defaults = read_added_defaults(get_mapping(pod, "metadata"))
     limits = [entry for entry in defaults if entry.container == container and entry.field == "limit"]
     return any("memory" in entry.resources for entry in limits)

@@ -71,7 +71,6 @@ class PodRecord(NamedTuple):
 
     @property
     def location(self) -> str:
-        """The file and line, formatted for display."""
         return f"{self.file}:{self.line}" if self.line else self.file
 
     def as_json(self) -> dict[str, Any]:
@@ -105,7 +104,6 @@ class Explainer(NamedTuple):
     kubectl_flags: Sequence[str] = ()
 
     def explain(self, record: PodRecord, *, brief: bool = False) -> Explanation:
-        """Compute the explanation of a record."""
         workload = record.build_workload()
         errors = workload.owner["errors"]
         minors = record.minors or self.minors

@@ -18,7 +18,6 @@ class AddedDefault(NamedTuple):
 
 
 def get_annotation(metadata: Object) -> str:
-    """Return the plugin's annotation, or an empty string."""
     return str(get_mapping(metadata, "annotations").get(LIMIT_RANGER) or "")
 
 

@@ -34,8 +34,6 @@ SAME_TIME_S = 30
 
 @dataclass(frozen=True, slots=True)
 class OomKill:
-    """An OOM kill in a container's status."""
-
     container: str
     time: str | None
     restarts: int
@@ -360,7 +358,6 @@ def get_node_uid(pod: Object) -> str:
 
 
 def index_statuses(pod: Object) -> dict[str, Object]:
-    """Return the statuses of containers and init containers by name."""
     status = get_mapping(pod, "status")
     by_name = {}
     for key in STATUSES.values():

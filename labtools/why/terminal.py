@@ -271,7 +271,6 @@ def show_tree(
 
 
 def show_caveats(workload: Workload) -> None:
-    """Print :func:`list_caveats`."""
     for text, style in list_caveats(workload):
         console.show(text, style)
 

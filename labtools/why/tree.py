@@ -28,7 +28,6 @@ class TreeLine:
 
 
 def build_observed(pod: ObservedPod) -> PodTree:
-    """Build the tree from values read on a node."""
     volumes = {}
     for name, sizes in pod.volumes.items():
         size_mib = sizes["size_mib"].value
@@ -73,7 +72,6 @@ def build_rows(trees: Sequence[PodTree]) -> Iterator[TreeLine]:
 
 
 def list_keys(trees: Sequence[PodTree]) -> list[Key]:
-    """Return the keys of the values that are shown."""
     return [row.key for row in build_rows(trees) if row.key] if trees else []
 
 

@@ -41,7 +41,6 @@ class ControlledPod:
     state: PodState
     time_s: float
     is_patched: bool
-    """Whether the step has patched the pod."""
 
     @property
     def is_lost(self) -> bool:
@@ -49,7 +48,6 @@ class ControlledPod:
         return self.state.is_stopping or self.state.is_failing
 
     def get_number(self, field: str) -> int | None:
-        """Return an integer of the spec, or None if it is not set."""
         return read_integer(self.spec.get(field))
 
 

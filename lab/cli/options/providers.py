@@ -29,7 +29,6 @@ class _Declaration(NamedTuple):
 
 
 def format_flag(name: str) -> str:
-    """Return the flag of a parameter."""
     return "--" + name.replace("_", "-")
 
 

@@ -94,7 +94,6 @@ class RunReport:
         return _add_earlier(results, self.lab.build_grid(self.plan.stages))
 
     def build_ending(self, readings: Sequence[Reading]) -> RunEnding:
-        """Return the ending of this run, if it has these results, one for each stage and version."""
         return RunEnding(plan=self.plan, lab=self.lab, flags=self.flags, readings=readings, failures=self.failures)
 
     def _say(self, text: str) -> None:

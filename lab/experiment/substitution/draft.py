@@ -40,11 +40,9 @@ class Draft:
 
     @property
     def containers(self) -> list[JSON]:
-        """The containers and init containers."""
         return list_containers(self.spec, init_last=True)
 
     def exists(self, kind: str, name: str) -> bool:
-        """Return whether the cluster will have this object."""
         return (kind, name) in BUILT_IN_OBJECTS or (kind, name) in self.objects
 
     def has_quota(self, resource: str) -> bool:
@@ -74,7 +72,6 @@ class Draft:
         return owners[kind]
 
     def read(self, path: str) -> list[Any]:
-        """Return a copy of the values of a field."""
         key = _get_key(path)
         return [deepcopy(owner.get(key)) for owner in self.find_owners(path)]
 
@@ -92,7 +89,6 @@ class Draft:
         return [dict(volume) for volume in list_mappings(self.spec, "volumes") if volume.get("name") in mounted]
 
     def to_pod(self) -> JSON:
-        """Return a copy of the Pod in its current state."""
         return deepcopy({"apiVersion": "v1", "kind": "Pod", "metadata": self.metadata, "spec": self.spec})
 
 
@@ -123,7 +119,6 @@ class Substitution:
     """Restricts the row to pods with (True) or without (False) their own images."""
 
     def describe(self, names: Collection[str]) -> str:
-        """Return the line that reports the row."""
         if names and not self.routine:
             return f"{self.name} ({', '.join(names)}): {self.reason}"
         return f"{self.name}: {self.reason}"
@@ -157,7 +152,6 @@ class Substituted:
         return EditedPod(original=self.original["spec"], substituted=self.pod["spec"], effects=self.effects)
 
     def describe(self) -> list[str]:
-        """Return a line for every substitution that was made."""
         return [row.describe(names) for row, names in self.changes.items()]
 
 

@@ -9,7 +9,6 @@ from lab.rules.cgroups import UNITS
 
 
 def name_values(owner: str, *names: str) -> frozenset[str]:
-    """Return the values of one owner."""
     return frozenset(f"{owner}.{name}" for name in names)
 
 

@@ -113,7 +113,6 @@ func main() {
 
 
 def build_kubernetes(version: str, target: Path, cache: Path, progress: Progress) -> None:
-    """Build the multi-call binary of a version at ``target``."""
     label = f"building Kubernetes {version}"
 
     def describe(stderr: str) -> str:
@@ -199,7 +198,6 @@ def count_packages(stderr: str) -> int:
 
 
 def estimate_percent(stderr: str) -> int:
-    """Estimate the progress of a build of Kubernetes."""
     return min(99, 100 * count_packages(stderr) // PACKAGE_COUNT)
 
 

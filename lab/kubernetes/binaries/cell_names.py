@@ -9,7 +9,6 @@ from lab.kubernetes.binaries.releases import complete_version, identify_build
 
 
 def is_build_folder(text: str) -> bool:
-    """Whether a name is a folder with binaries of Kubernetes."""
     return "/" in text and (Path(text) / "kubelet").is_file()
 
 

@@ -65,11 +65,9 @@ class Downloader:
             raise DownloadError(f"{url} cannot be reached: {reason}")
 
     def require_file(self, url: str) -> None:
-        """Raise unless a file is published."""
         self._retry(url, partial(_request, "HEAD", url))
 
     def fetch_text(self, url: str) -> str:
-        """Return the content of a small file."""
         return self._retry(url, partial(_request, "GET", url)).decode("latin-1")
 
     def fetch_verified(self, url: str, checksums_url: str, target: Path) -> None:

@@ -80,7 +80,6 @@ class Product:
         return os.environ.get(variable, self.address).rstrip("/")
 
     def locate(self, pattern: str, version: str) -> str:
-        """Return the URL of a file of a release."""
         return f"{self.mirror}/{version}/{_fill(pattern, version)}"
 
 

@@ -156,7 +156,6 @@ def require_response(result: Completed) -> Completed:
 
 
 def parse_object(text: str) -> dict[str, Any]:
-    """Parse a JSON object, or raise ParseError."""
     try:
         value = json.loads(text)
     except ValueError as error:

@@ -50,7 +50,6 @@ class Reply:
 
     @classmethod
     def from_http(cls, status: int, body: str, warnings: Iterable[str]) -> Reply:
-        """Read a response, whose body is the object or a Status."""
         if status < HTTPStatus.MULTIPLE_CHOICES:
             return cls._build(status, (), warnings, json.loads(body))
         return cls._build(status, _read_status(status, body), warnings, {})
@@ -91,7 +90,6 @@ class Reply:
         return not self.is_accepted and is_rejection(self.status)
 
     def describe(self) -> str:
-        """Return the status and the causes, for an error."""
         status = f"HTTP status {self.status}" if self.status else "no response"
         return "; ".join([status, *(cause.text for cause in self.causes)])
 

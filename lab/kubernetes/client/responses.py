@@ -80,7 +80,6 @@ def list_error_statuses(text: str) -> list[HTTPStatus]:
 
 
 def list_reasons(text: str) -> list[str]:
-    """Return the reasons in kubectl's error output."""
     lines = [line.strip() for line in text.splitlines() if not line.startswith(WARNING_PREFIX)]
     message = "\n".join(line for line in lines if line)
     reasons = _SUBJECT.sub("", message)

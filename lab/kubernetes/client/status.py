@@ -18,8 +18,6 @@ class _Record(Struct, frozen=True, rename="camel"):
 
 
 class Condition(_Record, frozen=True):
-    """A condition of a pod or node."""
-
     type: str = ""
     status: str = ""
     reason: str = ""
@@ -103,7 +101,6 @@ class ContainerStatus(_Record, frozen=True, kw_only=True):
 
     @property
     def is_running(self) -> bool:
-        """Whether the current instance runs."""
         return self.state.running is not None
 
     @property
@@ -137,8 +134,6 @@ NOT_CREATED = ContainerStatus(written_restart_count=0, state=ContainerState())
 
 
 class Status(_Record, frozen=True):
-    """The status of a pod or node."""
-
     phase: str | None = None
     reason: str = ""
     message: str = ""
@@ -152,13 +147,11 @@ class Status(_Record, frozen=True):
 
     @property
     def containers(self) -> dict[str, ContainerStatus]:
-        """The init containers and containers by name."""
         statuses = (*self.init_container_statuses, *self.container_statuses)
         return {status.name: status for status in statuses}
 
     @property
     def restarts(self) -> int:
-        """The restarts of all containers."""
         return sum(status.restarts for status in self.containers.values())
 
     @property
@@ -179,7 +172,6 @@ class Status(_Record, frozen=True):
 
     @property
     def is_finished(self) -> bool:
-        """Whether the pod is in a terminal phase."""
         return self.phase in ("Succeeded", "Failed")
 
     @property
@@ -216,7 +208,6 @@ class Status(_Record, frozen=True):
         return Condition()
 
     def describe_condition(self, name: str) -> str:
-        """Describe a condition of a node, with the kubelet's message."""
         condition = self.find(name)
         text = f"{name} is {condition.status or 'not reported'}"
         return f"{text} ({condition.message})" if condition.message else text

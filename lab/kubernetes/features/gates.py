@@ -43,7 +43,6 @@ def resolve_gates(cell: Cell, component: str) -> dict[str, bool]:
 
 
 def read_known_gates(binary: Path) -> frozenset[str]:
-    """Return the feature gates that a component lists in its help."""
     command = Command(argv=(str(binary), "--help"))
     help_text = LocalHost().run(command).stdout
     # The stage in parentheses tells a gate from a key of --runtime-config.

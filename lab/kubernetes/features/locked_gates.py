@@ -32,7 +32,6 @@ def find_locked_value(name: str, cell: Cell) -> bool | None:
 
 
 def check_not_locked(gates: Iterable[Gate], cell: Cell) -> None:
-    """Raise UsageError for a gate that the cell's release is known to lock to the other value."""
     for gate in gates:
         if find_locked_value(gate.name, cell) not in (None, gate.enabled):
             raise UsageError(explain_lock(gate, cell.version))

@@ -140,7 +140,6 @@ def _name_component(unit: str) -> str:
 
 
 def read_log(host: Host, unit: str) -> str:
-    """Return the messages of a systemd unit."""
     # The last lines of a unit that has just exited may not have been written yet.
     host.run(Command(argv=("journalctl", "--sync"), timeout_s=90, repeatable=True, check=False))
     argv = ("journalctl", "--unit", unit, "--lines=20000", "--output=cat", "--all", "--no-pager", "--quiet")

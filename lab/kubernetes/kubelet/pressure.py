@@ -52,7 +52,6 @@ class NodeMemorySample:
         return max(0, self.threshold_mib - self.available_mib)
 
     def describe(self) -> str:
-        """Return the three figures in words."""
         return (
             f"the kubelet reports {self.available_mib} MiB available and {self.used_mib} MiB in use, "
             f"and it evicts below {self.threshold_mib} MiB"
@@ -140,7 +139,6 @@ def read_sample(node: Node, credentials: str) -> NodeMemorySample | None:
 
 
 def read_meminfo_mib(host: Host, *names: str) -> list[int]:
-    """Return these figures of /proc/meminfo."""
     text = host.run(Command(argv=("cat", "/proc/meminfo"), repeatable=True)).stdout
     sizes_kib = dict(re.findall(r"^(\S+): +(\d+) kB$", text, flags=re.MULTILINE))
     if absent := [name for name in names if name not in sizes_kib]:

@@ -78,14 +78,10 @@ API_NAMES = ("kubernetes", "kubernetes.default", "kubernetes.default.svc", f"kub
 
 
 class Upstream(Distro):
-    """Installs upstream Kubernetes on local nodes."""
-
     def products(self, cell: Cell) -> list[tuple[Product, str]]:
-        """See :class:`lab.kubernetes.contract.Distro`."""
         return [(KUBERNETES, cell.version), (ETCD, KNOWN["etcd"])]
 
     def prepare(self, cell: Cell) -> Mapping[str, Path]:
-        """See :class:`lab.kubernetes.contract.Distro`."""
         binaries = self._releases.get(KUBERNETES, cell.version)
         self._releases.get(ETCD, KNOWN["etcd"])
         check_gates_exist(cell, make_gate_lister(binaries, cell))
@@ -94,7 +90,6 @@ class Upstream(Distro):
     def install(
         self, node: Node, cell: Cell, kubelet: Mapping[str, Any], *, user_access: bool = False, isolated: bool = False
     ) -> Cluster:
-        """See :class:`lab.kubernetes.contract.Distro`."""
         user_access = user_access or isolated
         installation = Installation(node, self._releases, cell, kubelet, user_access=user_access, isolated=isolated)
         installation.start_etcd()
@@ -270,7 +265,6 @@ class Installation(ControlPlane):
         }
 
     def _render_kubeconfig(self, subject: str) -> str:
-        """Return the credentials of a component that runs on the node."""
         return self._keys.kubeconfig(f"https://{self.node.local_address}:{self._port}", subject)
 
     def start_etcd(self) -> None:
@@ -355,7 +349,6 @@ class Installation(ControlPlane):
         return self._releases.get(KUBERNETES, self.cells["apiserver"].version)
 
     def _start_component(self, component: str, flags: Sequence[str]) -> None:
-        """Start a component of the control plane with its feature gates."""
         binary = self._binaries[BINARIES[component]]
         gate_flags = format_gate_flags(self._gates[component], component)
         self._start(component, binary, [*flags, *gate_flags])

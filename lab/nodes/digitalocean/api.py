@@ -94,7 +94,6 @@ class _Manager(digitalocean.Manager):  # type: ignore[misc]
         return request
 
     def get_timeout(self) -> float:
-        """Return the timeout of GET and DELETE requests."""
         return self._timeout_s
 
     def _BaseAPI__perform_request(self, url: str, method: str, params: JSON) -> requests.Response:
@@ -191,7 +190,6 @@ class Client:
             raise
 
     def all(self, path: str, key: str, **filters: str) -> list[JSON]:
-        """List the resources of all pages."""
         resources: list[JSON] = []
         page = 1
         while True:

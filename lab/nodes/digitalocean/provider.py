@@ -91,12 +91,10 @@ class DropletProvider(folders.FolderProvider):
 
     @classmethod
     def suggest_memory(cls, memory_gib: int) -> str:
-        """See :class:`lab.nodes.contract.Provider`."""
         return f"Use {suggest_size(memory_gib * 1024)}"
 
     @classmethod
     def select_same_kind(cls, facts: Mapping[str, str]) -> dict[str, str]:
-        """See :class:`lab.nodes.contract.Provider`."""
         slug = identify_size(facts)
         if slug == ARTICLE_SIZE:
             return {}
@@ -126,24 +124,20 @@ class DropletProvider(folders.FolderProvider):
         ]
 
     def count_available(self) -> int | None:
-        """See :class:`lab.nodes.contract.Provider`."""
         count, account = self._read_account()
         if account is None:
             return None
         return max(0, account["droplet_limit"] - count)
 
     def hourly_price(self) -> Decimal:
-        """See :class:`lab.nodes.contract.Provider`."""
         return Decimal(str(self._find_size()["price_hourly"]))
 
     def describe_node(self) -> dict[str, str | None]:
-        """See :class:`lab.nodes.contract.Provider`."""
         size = self._find_size()
         options = NodeOptions(vcpus=size["vcpus"], memory_mib=size["memory"])
         return {"provider": self.name, **options.describe_size()}
 
     def find_largest_size(self) -> MachineSize:
-        """See :class:`lab.nodes.contract.Provider`."""
         size = self._catalog.find_largest(self._options.size)
         return MachineSize(vcpus=size["vcpus"], memory_mib=size["memory"], disk_mib=size["disk"] * 1024)
 
@@ -233,7 +227,6 @@ class DropletProvider(folders.FolderProvider):
     def node(
         self, name: str, *, expires_s: float, files: Mapping[str, Path], keep: Callable[[], bool]
     ) -> Iterator[Node]:
-        """See :class:`lab.nodes.contract.Provider`."""
         cloud_name = CloudName(node_id=folders.generate_id(name[:MAX_NAME_LENGTH]), expires_s=int(expires_s))
         with folders.create_locked(self._folders, cloud_name.node_id) as folder:
             node = None
@@ -378,7 +371,6 @@ class DropletProvider(folders.FolderProvider):
         return cloud_name is not None and self._load_resources(cloud_name).is_droplet_deleted()
 
     def delete_node(self, node_id: str) -> None:
-        """See :class:`lab.nodes.contract.Provider`."""
         cloud_name = self._find_name(node_id)
         self._remove(cloud_name)
 

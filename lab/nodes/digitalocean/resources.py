@@ -200,11 +200,9 @@ class _Deletion:
         return sorted(self._known - self._deleted, key=str)
 
     def count_deleted(self) -> int:
-        """Count the resources whose deletion is confirmed."""
         return len(self._deleted)
 
     def describe_remaining(self) -> str:
-        """Name the resources whose deletion is not confirmed."""
         labels = self._list_remaining() or [self._name]
         return ", ".join(f"{self._kind.title} {label}" for label in labels)
 

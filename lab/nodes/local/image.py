@@ -39,7 +39,6 @@ class NodeImage:
 
     @property
     def packages(self) -> Path:
-        """The installed packages and their versions."""
         return self.folder / "packages"
 
     @property
@@ -67,7 +66,6 @@ def find_archive(folder: Path | None) -> Path | None:
 
 
 def export(image: NodeImage, folder: Path) -> None:
-    """Add an image to an artifacts folder."""
     with artifacts.add(folder, IMAGE_ARCHIVE.format(image.folder.name)) as target:
         argv = ["tar", "--create", "--sparse", "--use-compress-program=gzip -1", f"--file={target.absolute()}"]
         argv += ["disk.raw", "packages", "vmlinuz", "initrd"]

@@ -46,7 +46,6 @@ UNPATCHED_EFFECT = "nodes use up to twice the CPU time, and large programs can h
 
 
 def describe_build_time() -> str:
-    """Describe the expected build time on an idle machine."""
     cpus = os.cpu_count() or 1
     minutes = round(KERNEL_BUILD_CPU_S / cpus / 60)
     return f"once, in about {max(1, minutes)} min"

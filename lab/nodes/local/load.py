@@ -41,8 +41,6 @@ def count_free_cores(vcpus: int) -> int:
 
 @dataclass(frozen=True, slots=True)
 class BusyProcess:
-    """A process of this machine, and the cores that it uses."""
-
     name: str
     pid: int
     cores: float
@@ -62,7 +60,6 @@ def find_busiest(seconds: float = 1.0) -> BusyProcess | None:
 
 
 def describe_busiest(process: BusyProcess | None) -> str:
-    """Return a clause that names the process."""
     if process is None:
         return "no process that the lab can see accounts for it"
     return f"the busiest process is {printable(process.name)} (PID {process.pid}, {process.cores:.1f} cores)"

@@ -32,7 +32,6 @@ def can_hang(kernel_release: str) -> bool:
 
 
 def check_limit(kernel_release: str, node_mib: int) -> Check:
-    """Describe what the limit means for the programs of a node."""
     limit = read_limit()
     if limit is None:
         return Check("mappings", "vm.max_map_count cannot be read")

@@ -20,7 +20,6 @@ LOADER = "ld-linux-x86-64.so.2"
 
 
 def find_archive(folder: Path | None) -> Path | None:
-    """Return the exported archive in an artifacts folder, if any."""
     if folder is None:
         return None
     archive = folder / VDEPLUG_ARCHIVE

@@ -187,7 +187,6 @@ def _list_threads(leader: int) -> list[Path]:
 
 
 def list_group(leader: int) -> list[int]:
-    """Return the PIDs in a process group."""
     pids = []
     for pid in psutil.pids():
         with contextlib.suppress(OSError):

@@ -47,8 +47,6 @@ REPLACE_KERNEL = "export the folder again, or use one without a uml-* file, so t
 
 
 class LocalProvider(folders.FolderProvider):
-    """Boots nodes from the image in ``cache``."""
-
     name = "local"
     subfolder = "nodes"
     is_local = True
@@ -59,12 +57,10 @@ class LocalProvider(folders.FolderProvider):
 
     @classmethod
     def is_default(cls) -> bool:
-        """See :class:`lab.nodes.contract.Provider`."""
         return True
 
     @classmethod
     def suggest_memory(cls, memory_gib: int) -> str:
-        """See :class:`lab.nodes.contract.Provider`."""
         return f"Set `[node] memory_mib = {memory_gib * 1024}` in cases.toml"
 
     def _uses_user_mode(self) -> bool:
@@ -123,7 +119,6 @@ class LocalProvider(folders.FolderProvider):
         return kernel.read_max_cpus(self._ensure_kernel() if archive else None)
 
     def check_cpus(self, setting: str = "[node] cpus") -> None:
-        """See :class:`lab.nodes.contract.Provider`."""
         cpus = self._options.vcpus
         most = self.find_cpu_limit()
         if cpus <= most:
@@ -136,7 +131,6 @@ class LocalProvider(folders.FolderProvider):
         )
 
     def describe_own_kernel(self) -> str:
-        """See :class:`lab.nodes.contract.Provider`."""
         if not self._uses_user_mode():
             return ""
         if self._lacks_kernel():
@@ -158,14 +152,12 @@ class LocalProvider(folders.FolderProvider):
         return archive is None and not integrity.is_usable(target)
 
     def count_memory_on_disk_mib(self) -> int:
-        """See :class:`lab.nodes.contract.Provider`."""
         options = self._options
         if self.engine() == USER_MODE and not fits_in_shared_memory(options.memory_mib):
             return options.memory_mib + options.swap_mib
         return options.swap_mib
 
     def builds(self) -> list[tuple[str, float]]:
-        """See :class:`lab.nodes.contract.Provider`."""
         builds = []
         if self._lacks_image():
             builds.append(("the node's image from Debian packages", image.IMAGE_BUILD_CPU_S))
@@ -230,18 +222,15 @@ class LocalProvider(folders.FolderProvider):
                 previous.unlink()
 
     def engine(self) -> str:
-        """See :class:`lab.nodes.contract.Provider`."""
         return choose_engine(self._cache, self._artifacts)
 
     def describe_node(self) -> dict[str, str | None]:
-        """See :class:`lab.nodes.contract.Provider`."""
         return {"provider": self.name, "engine": self.engine(), **self._options.describe_size()}
 
     @contextmanager
     def node(
         self, name: str, *, expires_s: float, files: Mapping[str, Path], keep: Callable[[], bool]
     ) -> Iterator[Node]:
-        """See :class:`lab.nodes.contract.Provider`."""
         disk = image.ensure(self._cache, self._progress, self._artifacts)
         # Check again: KVM can only be probed once the image exists.
         require(self._find_problems())
@@ -326,11 +315,9 @@ class LocalProvider(folders.FolderProvider):
         return not processes.is_logging_to(folder, folder / "console.log")
 
     def delete_node(self, node_id: str) -> None:
-        """See :class:`lab.nodes.contract.Provider`."""
         _remove(folders.find(self._folders, node_id))
 
     def checks(self) -> list[Check]:
-        """See :class:`lab.nodes.contract.Provider`."""
         checks = [self._check_engine()]
         checks += self._find_problems() or [Check("programs", "installed")]
         checks.append(self._describe_image())

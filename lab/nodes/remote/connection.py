@@ -68,7 +68,6 @@ class WatchedHost(SshHost):
             self._watcher = _start_thread(self._watch, "ssh watcher")
 
     def close(self) -> None:
-        """Close the connection, and stop restoring it."""
         self._closed.set()
         super().close()
 

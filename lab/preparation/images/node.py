@@ -25,7 +25,6 @@ class NodeImages:
 
     @property
     def digests(self) -> dict[str, str]:
-        """The digest of each image, by its reference."""
         return {str(image.reference): image.digest for image in self.images}
 
     @property
@@ -43,7 +42,6 @@ class NodeImages:
         return files
 
     def measure_bytes(self) -> int:
-        """Return the size of the distinct layers."""
         layer_sizes: dict[str, int] = {}
         for image in self.images:
             layer_sizes.update(image.read_layer_sizes())

@@ -70,7 +70,6 @@ def _find_all(text: str, part: str) -> Iterator[int]:
 
 
 def _merge(spans: Iterable[_Span]) -> list[_Span]:
-    """Join the spans that overlap or touch."""
     merged: list[_Span] = []
     for span in sorted(spans, key=lambda span: span.start):
         if merged and span.start <= merged[-1].end:
@@ -95,7 +94,6 @@ class Masker:
 
     @property
     def is_empty(self) -> bool:
-        """Whether there is nothing to mask."""
         return not self._sources_by_piece
 
     def mask(self, text: str, limit: int | None = None, *, may_be_cut: bool = False, is_message: bool = False) -> str:

@@ -45,7 +45,6 @@ def _list_entries(objects: Iterable[JSON]) -> Iterator[tuple[str, str, str, Any]
 
 
 def find_patched_secret(patch: Patch) -> str | None:
-    """Return the name of the Secret that a patch changes, if it changes one."""
     match = _SECRET.fullmatch(patch.object or "")
     return match[1] if match else None
 

@@ -43,7 +43,6 @@ class FindingRow:
 
 
 def list_findings(analysis: Analysis, cells: Sequence[Cell]) -> list[FindingRow]:
-    """Return a row for each effect measured on any of these cells."""
     return [_build_finding(analysis, row.claim, row, cells) for row in analysis.effects(cells)]
 
 

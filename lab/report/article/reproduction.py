@@ -156,7 +156,6 @@ def _repeats_stages(fixed: CellsByStage, reproduced: CellsByStage) -> bool:
 
 
 def _name_common_versions(cells_by_stage: CellsByStage) -> str:
-    """Name the versions if every stage has the same ones, or return an empty string."""
     versions = {_name_versions(cells) for cells in cells_by_stage.values()}
     return versions.pop() if len(versions) == 1 else ""
 

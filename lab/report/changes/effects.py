@@ -74,7 +74,6 @@ class Change:
 
     @property
     def step(self) -> str:
-        """The step of the experiment, if it has any."""
         return self.quantity.description.step
 
     def find_sent(self) -> tuple[KeyPath, Any]:
@@ -83,7 +82,6 @@ class Change:
 
 
 def split_quantity(quantity: Quantity, version: str) -> Iterator[Change]:
-    """Yield the changes of a quantity on one pair of versions."""
     _, _, name = quantity.key
     answer = quantity.answer
     change = Change(

@@ -70,7 +70,6 @@ class ChangeEntry:
         return self.first.quantity.direction is Direction.WORSE
 
     def list_all(self) -> list[Change]:
-        """Return its changes and all that are listed under it."""
         below = [change for entry in self.consequences for change in entry.changes]
         return [*self.changes, *self.restatements, *below]
 
@@ -86,7 +85,6 @@ def list_entries(quantities: Iterable[Quantity], *, has_versions: bool = False) 
 
 
 def group_changes(changes: Iterable[Change]) -> list[ChangeEntry]:
-    """Return the entries of some changes, in the order of their headings."""
     leaders: list[Change] = []
     consequences: dict[Hashable, list[Change]] = {}
     restatements: dict[Hashable, list[Change]] = {}

@@ -105,7 +105,6 @@ class Quantity:
 
     @property
     def is_class(self) -> bool:
-        """Whether it is the QoS class of a pod."""
         return self.subject == CLASS_SUBJECT
 
     @property
@@ -119,7 +118,6 @@ class Quantity:
         return self.answer.direction if self.answer else Direction.NEITHER
 
     def as_json(self) -> JSON:
-        """Return the JSON representation."""
         stage, pod, quantity = self.key
         return {
             "impact": self.impact.name.lower(),

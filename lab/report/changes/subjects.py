@@ -35,7 +35,6 @@ class Subject:
     """Returns the place in a patch or a values file that has the value of a field, if there is one."""
 
     def find_line(self, keys: KeyPath) -> int | None:
-        """Return the line of a field, or else that of the object."""
         line = self.locate(keys) if keys and self.locate else None
         return line or self.line
 

@@ -20,7 +20,6 @@ _CONTAINERS = {"initContainers": "init container", "containers": "container"}
 
 
 def join_names(names: Sequence[str], most: int) -> str:
-    """Name the first few, and count the others."""
     distinct = list(dict.fromkeys(names))
     others = len(distinct) - most
     return f"{', '.join(distinct[:most])} and {others} more" if others > 1 else ", ".join(distinct)
@@ -105,7 +104,6 @@ def _abbreviate(old: str, new: str) -> tuple[str, str]:
 
 
 def _count_common(old: Sequence[str], new: Sequence[str]) -> int:
-    """Count the words with which both start."""
     return len(list(takewhile(lambda pair: pair[0] == pair[1], zip(old, new, strict=False))))
 
 

@@ -40,8 +40,6 @@ FindSubject = Callable[[str], Subject]
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class EffectPair:
-    """One effect on both sides."""
-
     label: str
     version: str
     a: EffectValue
@@ -50,7 +48,6 @@ class EffectPair:
     """Whether it is a number computed from times that differ only by noise or by shared cores."""
 
     def as_json(self) -> JSON:
-        """Return the JSON representation."""
         return {
             "effect": self.label,
             "cell": self.version,
@@ -104,7 +101,6 @@ class Diff:
 
     @property
     def answer_rows(self) -> list[Quantity]:
-        """The differences in the answers."""
         return [row for part in self.answers for row in part.rows]
 
     @property
@@ -113,11 +109,9 @@ class Diff:
         return [file for part in self.answers for file in part.unreadable]
 
     def count_answers(self) -> int:
-        """Count the whole answers that were compared."""
         return sum(part.total for part in self.answers)
 
     def count_values(self) -> int:
-        """Count the declared values that were compared."""
         return sum(len(row.versions) for row in self.rows) - self.count("missing")
 
     def list_changes(self) -> list[Quantity]:
@@ -129,7 +123,6 @@ class Diff:
         return [row for row in self.rows if row.change == SHARED_CORES]
 
     def count(self, change: str) -> int:
-        """Count the values with this kind of change."""
         return sum(len(row.versions) for row in self.rows if row.change == change)
 
     def summarize(self) -> str:
@@ -299,7 +292,6 @@ def compare_attempts(a: Side, b: Side, find: FindSubject) -> Diff:
 
 
 def _find_subjects(pairs: Sequence[Pair], experiment: Experiment, root: Path) -> dict[str, FindSubject]:
-    """Return a finder for each stage."""
     cells = [cell for pair in pairs for cell in pair]
     attempts = group_pairs(item for cell in cells for item in cell.attempts.items())
     stages = {*attempts, *(stage for cell in cells for stage, _, _ in cell.points)}

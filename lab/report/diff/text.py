@@ -35,7 +35,6 @@ class DiffText:
     other_diffs: Sequence[str] = ()
 
     def format_markdown(self) -> str:
-        """Return the whole document."""
         effects = [[label, *map(protect, values)] for label, *values in self.effects]
         parts = [
             f"## {escape(self.heading)}",
@@ -168,7 +167,6 @@ def _describe_one_sided(diff: Diff, is_brief: bool) -> Iterator[str]:
 
 
 def name_values(quantities: Sequence[Quantity], *, is_brief: bool) -> list[str]:
-    """Return a phrase for each pod, with the names of its values."""
     by_pod = group_pairs((row.key[1] or "the node", row.key[2]) for row in quantities)
     if is_brief and len(by_pod) > MAX_PODS:
         return [f"{count(len(quantities), 'value')} of {', '.join(by_pod)}"]

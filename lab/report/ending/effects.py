@@ -36,7 +36,6 @@ class _Value(NamedTuple):
 
 
 def build_effects_tables(analysis: Analysis, news: News) -> list[TextTable]:
-    """Return the effects in one table, or in as few as fit the terminal."""
     cells = analysis.group.cells
     stages = ["Stage"]
     labels = [strip_markup(analysis.effects_title)]

@@ -91,7 +91,6 @@ def _render_picture(chart: Chart, width: int) -> Markup:
 
 
 def render_markdown(title: str, text: str) -> str:
-    """Render Markdown as an HTML page in the style of the report."""
     return _render_document(title, MARKDOWN.render(text.translate(PLAIN_SIGNS)))
 
 

@@ -27,16 +27,12 @@ class Paragraph:
 
 @dataclass(frozen=True, slots=True)
 class Bullets:
-    """A list."""
-
     items: Sequence[str]
     style: str = ""
 
 
 @dataclass(frozen=True, slots=True)
 class Code:
-    """Literal lines."""
-
     language: str
     text: str
 
@@ -51,8 +47,6 @@ class Notes:
 
 @dataclass(frozen=True, slots=True)
 class TextTable:
-    """A table of texts."""
-
     header: Sequence[str]
     rows: Sequence[Sequence[str]]
 

@@ -16,7 +16,6 @@ _DARK_STYLE = "</metadata><style>@media (prefers-color-scheme: dark)"
 
 
 def list_charted_stages(analysis: Analysis) -> list[str]:
-    """List the stages whose chart the summary shows."""
     observed = {attempt.stage for attempt in analysis.group.attempts if attempt.observation is not None}
     return [name for name in analysis.measured_stages if analysis.stages[name].chart and name in observed]
 

@@ -61,6 +61,5 @@ def format_upgrades(attempts: Sequence[Reading], experiment: Experiment) -> str:
 
 
 def read_notes(store: Store) -> str:
-    """Return the user's ``notes.md``, or an empty string."""
     notes = store.root / "notes.md"
     return read_text(notes) if is_file(notes) else ""

@@ -194,7 +194,6 @@ def _wrap_text(text: str, width: int) -> str:
 
 
 def _count_lines(texts: Sequence[str]) -> int:
-    """Count the lines of the tallest text."""
     return max((text.count("\n") + 1 for text in texts), default=1)
 
 

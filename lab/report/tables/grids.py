@@ -39,7 +39,6 @@ class Column:
 
     @property
     def header(self) -> str:
-        """The title and the versions, on separate lines."""
         return "\n".join(line for line in (self.title, self.versions) if line)
 
 
@@ -82,7 +81,6 @@ class Grid:
             above = key
 
     def to_text(self, show: Callable[[Entry], str] = lambda entry: entry.text) -> tuple[list[str], list[list[str]]]:
-        """Return the header and the rows."""
         header = [*self.index, *(column.header for column in self.columns)]
         rows = []
         for names, entries in self.iter_rows():

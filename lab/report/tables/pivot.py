@@ -27,7 +27,6 @@ FEW_COLUMNS = 4
 
 
 def build_grids(analysis: Analysis, stage: str) -> dict[Section, list[Grid]]:
-    """Return the grids of a stage, for every section."""
     tables: dict[tuple[Section, Row], dict[Cell, Table]] = {}
     main: dict[Cell, list[Entry]] = {}
     comparison = analysis.group.tables[stage]
@@ -113,7 +112,6 @@ def list_claimed(analysis: Analysis, stage: str) -> set[str]:
 
 
 def merge_tables(tables: Mapping[Cell, Table], known: Sequence[Cell]) -> Grid:
-    """Merge the versions of one table. ``known`` are all cells of the report."""
     first = next(iter(tables.values()))
     entries = _resolve_tones(_drop_defaults(tables))
     grid = Grid(index=first.index, keys=_order_rows(tables), columns=[], caption=first.caption)

@@ -34,7 +34,6 @@ def list_revisions(path: Path) -> tuple[Revision, ...]:
 
 
 def is_shallow(folder: Path) -> bool:
-    """Return whether the folder is in a clone with truncated history."""
     return read_git(folder, "rev-parse", "--is-shallow-repository").strip() == "true"
 
 

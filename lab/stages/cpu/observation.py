@@ -240,7 +240,6 @@ def _explain_missing_window(shares: Shares) -> str:
 
 
 def read_request(shares: Shares, pod: str) -> float | None:
-    """Return the cores that a pod requests, or None if it never ran."""
     spec = shares.specs.get(pod)
     if spec is None:
         return None

@@ -194,7 +194,6 @@ def _compute_outside_pods(working_s: float, seconds: float, in_pods: float | Non
 
 
 def _compute_running_fraction(samples: Sequence[Record], name: str, processes: int) -> float:
-    """Return the fraction of the samples in which a pod has at least ``processes`` runnable processes."""
     running = [sample for sample in samples if sample["running"][name] >= processes]
     return round(len(running) / len(samples), 4)
 

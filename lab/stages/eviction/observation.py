@@ -82,7 +82,6 @@ class Evictions:
 
 
 def parse(raw: Raw) -> Evictions:
-    """Parse the raw output of all repetitions of the eviction stage."""
     plan = json.loads(raw["plan.json"])
     cases = plan["cases"]
     pods = {name.partition("/")[2]: short for name, short in shorten_names(cases).items()}

@@ -151,13 +151,11 @@ class Repetition:
 
     @property
     def gaps_s(self) -> list[float]:
-        """Seconds between evictions."""
         times = [eviction.time_s for eviction in self.evicted]
         return [round(later - earlier, 1) for earlier, later in itertools.pairwise(times)]
 
 
 def parse_repetition(raw: Raw, number: int, cases: Sequence[str]) -> Repetition:
-    """Parse the raw output of a repetition."""
     if absent := [part for part in PARTS if f"{number}-{part}" not in raw]:
         not_collected = tuple(f"not collected: {part}" for part in absent)
         return Repetition(repetition=number, problems=not_collected)

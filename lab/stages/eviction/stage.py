@@ -288,7 +288,6 @@ def params(options: Options) -> dict[str, Any]:
 
 
 def estimate(stage: str, experiment: Experiment) -> float:
-    """Estimate the seconds of one repetition."""
     threshold = _find_threshold(experiment, experiment.node.memory_mib)
     return 50.0 + threshold.grace_s + (9.0 + threshold.pod_grace_s) * len(select_pods(stage, experiment))
 

@@ -58,7 +58,6 @@ class ContainerRecord:
 
     @property
     def was_created(self) -> bool:
-        """Whether the runtime has created it."""
         return self.restarts is not None
 
     @property
@@ -74,7 +73,6 @@ class ContainerRecord:
 
 
 def select_events(events: Sequence[Event], uid: str, container: str) -> list[Event]:
-    """Return the events of one container."""
     return [event for event in events if event.uid == uid and event.container == container]
 
 

@@ -14,7 +14,6 @@ _LIMITS = {"limits.cpu": "cpu", "limits.memory": "memory", "limits.ephemeral-sto
 
 
 def list_limit_variables(container: Mapping[str, Any]) -> list[dict[str, Any]]:
-    """Return the variables of a container that refer to a limit."""
     variables = []
     for variable in list_mappings(container, "env"):
         reference = get_mapping(get_mapping(variable, "valueFrom"), "resourceFieldRef")

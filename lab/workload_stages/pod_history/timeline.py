@@ -246,7 +246,6 @@ class Timeline:
         return None
 
     def find_terminations(self, uid: str) -> dict[str, Event]:
-        """Return the last termination of every container."""
         return {event.container: event for event in self._select(uid, Kind.TERMINATED)}
 
     def find_shutdown_start(self, uid: str) -> Event | None:

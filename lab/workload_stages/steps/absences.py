@@ -24,7 +24,6 @@ _DELETED = Absence(reason="it had been deleted")
 
 
 def find_absences(raw: Raw, tables: Sequence[JSON], results: StepResults) -> Absences:
-    """Return the absent pods of each step that has a snapshot."""
     applied = {name for table in tables for name in to_tuple(table.get("apply"))}
     absences: dict[str, dict[str, Absence]] = {}
     # What to say about each pod so far, if a snapshot lacks it.

@@ -112,7 +112,6 @@ def read_gone_containers(ending: Ending) -> dict[str, StepContainer]:
 
 
 def add_samples(containers: Mapping[str, StepContainer], pod: Sampled) -> dict[str, StepContainer]:
-    """Return the containers of a pod, each with its own samples."""
     return {name: replace(item, samples=replace(pod, container=name)) for name, item in containers.items()}
 
 

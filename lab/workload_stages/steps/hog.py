@@ -39,7 +39,6 @@ def select_scripts(experiment: Experiment) -> tuple[str, ...]:
 
 
 def start(ctx: StageContext, step: Step, press: Press) -> None:
-    """Start the hog of a step, in place of an earlier one."""
     _wait_for_statistics(ctx)
     earlier = list(takewhile(lambda other: other.name != step.name, ctx.experiment.steps))
     if any(other.press for other in earlier):

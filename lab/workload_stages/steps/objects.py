@@ -21,7 +21,6 @@ def apply_namespaces(ctx: StageContext, names: Sequence[str]) -> list[Completed]
 
 
 def apply_others(ctx: StageContext, name: str) -> list[Completed]:
-    """Apply the objects of a case, except its Namespace."""
     return _apply(ctx, [obj for obj in load_documents(ctx.render(name)) if obj["kind"] != "Namespace"])
 
 

@@ -29,7 +29,6 @@ def _load_types() -> Mapping[str, Mapping[str, str]]:
 
 @functools.cache
 def describe_type(name: str) -> Shape:
-    """Return the shape of a type of ``pod_status.toml``."""
     if not name:
         return None
     if name.startswith(LIST_PREFIX):
@@ -39,7 +38,6 @@ def describe_type(name: str) -> Shape:
 
 
 def view_status(pod: ListedPod, reader: TextReader, *, is_phase_outdated: bool) -> ApiObject | None:
-    """Return the status, or None if the pod was stored without one."""
     status = get_mapping(pod.item, "status")
     if not status:
         return None

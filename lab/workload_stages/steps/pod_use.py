@@ -46,7 +46,6 @@ def list_applied(steps: Sequence[JSON]) -> list[str]:
 
 
 def select_pods(experiment: Experiment) -> tuple[str, ...]:
-    """Return the pods that a step applies."""
     applied = list_applied(experiment.step_tables)
     return tuple(name for name, case in experiment.cases.items() if name in applied and case.is_pod)
 
@@ -59,7 +58,6 @@ def _list_node_words(steps: Sequence[JSON]) -> list[str]:
 
 
 def _index_cases(experiment: Experiment) -> dict[str, str]:
-    """Return the case of each pod that a step applies, by the name of the pod."""
     cases = {}
     for name in list_applied(experiment.step_tables):
         case = experiment.cases.get(name)

@@ -97,7 +97,6 @@ def find_origin(results: StepResults) -> float:
 
 
 def list_notable_events(snapshot: Snapshot) -> list[Event]:
-    """Return the events of a step that reports show."""
     return [event for event in snapshot.events if not _is_routine(event, snapshot)]
 
 

@@ -29,7 +29,6 @@ class Baseline:
 
     @classmethod
     def capture(cls, ctx: StageContext) -> Baseline:
-        """Capture the current state."""
         statuses = _read_statuses(ctx)
         return cls(
             cursor=ctx.get_journal_cursor(),
@@ -109,7 +108,6 @@ def _probe_kills(ctx: StageContext, args: tuple[str, ...], before: Baseline) -> 
 
 
 def _list_pods_running(ctx: StageContext, container_ids: set[str]) -> list[str]:
-    """Return the pods whose status has one of these containers as running."""
     names = []
     for name, status in _read_statuses(ctx).items():
         running = {container.id for container in status.containers.values() if container.is_running}

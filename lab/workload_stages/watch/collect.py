@@ -155,7 +155,6 @@ def run_window(
 
 
 def read_pod_events(ctx: StageContext) -> str:
-    """Return the events of all pods as JSON."""
     return ctx.kubectl.raw("/api/v1/events?fieldSelector=involvedObject.kind%3DPod")
 
 

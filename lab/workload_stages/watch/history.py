@@ -31,7 +31,6 @@ class History:
             self._items.append(_reduce(pod))
 
     def format(self) -> str:
-        """Return the pod list as JSON."""
         return json.dumps({"items": self._items}, indent=1) + "\n"
 
 

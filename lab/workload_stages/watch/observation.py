@@ -72,12 +72,10 @@ class WatchedContainer(ContainerRecord):
     """Its average CPU usage while its instances ran."""
 
     def locate(self, name: str) -> RawLine:
-        """Return the raw line of a value."""
         return self.usage.source if name == "oom_kills" else self.sources.get(name, "")
 
     @property
     def is_running(self) -> bool:
-        """Whether it runs at the end of the watch."""
         return self.phase is ContainerPhase.RUNNING
 
     @property
@@ -95,7 +93,6 @@ class WatchedContainer(ContainerRecord):
 
     @property
     def has_succeeded(self) -> bool:
-        """Whether its last instance has exited with code 0."""
         return self.phase is ContainerPhase.TERMINATED and self.exit_code == 0
 
     def describe_state(self) -> str:
@@ -184,7 +181,6 @@ class WatchedPod:
     """Those of them that were open only on a loopback address."""
 
     def get_container_spec(self, name: str) -> Object:
-        """Return the spec of one of its containers or init containers."""
         return next((container for container in list_containers(self.spec) if container["name"] == name), {})
 
     def list_closed_ports(self, name: str) -> list[int]:
@@ -211,12 +207,10 @@ class WatchedPod:
         return has_listened and not declared.issuperset(self.list_closed_ports(name))
 
     def find_first_s(self, kind: Kind) -> float | None:
-        """Return the time of its first event of a kind."""
         return min((event.time_s for event in self.events if event.kind is kind and event.time_s), default=None)
 
     @property
     def started_s(self) -> float | None:
-        """When its first container started."""
         return self.find_first_s(Kind.STARTED)
 
     def find_end_s(self) -> float | None:

@@ -363,7 +363,6 @@ def _iter_faults(pod: WatchedPod, name: str, container: WatchedContainer) -> Ite
 
 
 def list_error_codes(container: WatchedContainer) -> list[int]:
-    """Return the distinct codes with which its instances have failed."""
     codes = [event.exit_code for event in container.events if event.kind is Kind.TERMINATED and event.exit_code]
     return list(dict.fromkeys(codes))
 

@@ -46,7 +46,6 @@ def find_port(container: Object, probe: Probe) -> int | None:
 
 
 def read_schedule(container: Object, probe: Probe) -> Schedule | None:
-    """Return the schedule of a probe, if the container has it."""
     spec = get_mapping(container, f"{probe}Probe")
     if not spec:
         return None

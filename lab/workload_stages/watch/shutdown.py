@@ -73,7 +73,6 @@ class Stop:
     exit_code: int | None
     is_oom_killed: bool
     pre_stop: Object
-    """Its preStop hook."""
     has_hook_failed: bool
     has_hook_overrun: bool
     grace_s: int

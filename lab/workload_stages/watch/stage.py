@@ -47,7 +47,6 @@ def manifests(experiment: Experiment) -> dict[str, str]:
 
 
 def params(options: Options) -> JSON:
-    """Return the sampling parameters."""
     return {"repetitions": 1 if options.quick else options.reps, "order": options.order}
 
 
@@ -57,7 +56,6 @@ def _configure(experiment: Experiment) -> Stage:
 
 
 def estimate(experiment: Experiment, options: Options) -> float:
-    """Estimate the duration of all windows."""
     settings = experiment.get_settings("watch")
     windows = len(select_watched(experiment)) if settings.sequential else 1
     repetition_s = windows * (settings.duration_s + WINDOW_OVERHEAD_S)
@@ -87,7 +85,6 @@ def list_exit_causes(container: WatchedContainer) -> list[str]:
 
 
 def list_remarks(pod: WatchedPod) -> list[str]:
-    """List what explains the values of a pod."""
     remarks = [pod.problem] if pod.problem else []
     if pod.container_starvation:
         remarks.insert(0, pod.container_starvation.explain())

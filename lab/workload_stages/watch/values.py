@@ -31,8 +31,6 @@ POD_TITLE = "(pod)"
 
 @dataclass(frozen=True, slots=True)
 class WatchedPodContainer:
-    """A container with its pod."""
-
     pod: WatchedPod
     watched: WatchedContainer
 

@@ -76,14 +76,12 @@ def find_variables(value: Any) -> tuple[str, ...]:
 
 
 def may_configure_runners(text: str, file: str) -> bool:
-    """Return whether a text looks like a runner configuration."""
     if "[[" in text and _HEADER.search(text):
         return True
     return is_toml(file) and _KEYWORDS.search(text) is not None
 
 
 def is_toml(file: str) -> bool:
-    """Return whether a file has the TOML extension."""
     return file.lower().endswith(".toml")
 
 

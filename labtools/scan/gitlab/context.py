@@ -35,7 +35,6 @@ class RunnerContext:
         self._jobs: dict[Place, set[_Job]] = defaultdict(set)
 
     def observe(self, workload: Workload, namespace: str | None) -> None:
-        """Record a workload if it is a runner or a job pod."""
         place = (workload.item.file, namespace)
         labels = get_mapping(workload.metadata, "labels")
         if JOB_LABEL not in labels:

@@ -102,7 +102,6 @@ def _describe_cure_risk(runner: Runner, sources: list[str], patches: Sequence[Po
 
 
 def _name_other_patches(patches: Sequence[PodSpecPatch]) -> str:
-    """Name the patches that do not delete the block."""
     return ", ".join(patch.title for patch in patches if not patch.deletes)
 
 
@@ -172,7 +171,6 @@ def _assess_pod_values(
 
 
 def _is_fixed_version(runner: Runner) -> bool:
-    """Return whether the runner's version is known to send no empty block."""
     return bool(runner.versions) and not any(map(sends_empty_block, runner.versions))
 
 

@@ -30,7 +30,6 @@ class PodSpecPatch:
 
     @property
     def deletes(self) -> bool:
-        """Whether it deletes ``spec.resources``."""
         return self.content is not None and self.content.get("resources", {}) is None
 
 
@@ -78,7 +77,6 @@ def merge(base: Any, patch: Any, depth: int = 4) -> Any:
 
 
 def as_list(value: Any) -> list[Any]:
-    """Return the value if it is a list, otherwise an empty one."""
     return value if isinstance(value, list) else []
 
 

@@ -171,14 +171,12 @@ def find_floor(trials: Sequence[Trial]) -> Trial | None:
 
 
 def list_survivors(trials: Sequence[Trial]) -> list[Trial]:
-    """Return the trials that were survived under a limit above the floor."""
     floor = find_floor(trials)
     floor_mib = floor.limit_mib if floor else 0
     return [trial for trial in trials if trial.outcome.is_survival and trial.limit_mib > floor_mib]
 
 
 def find_lowest_survived(trials: Sequence[Trial]) -> float | None:
-    """Return the lowest limit above the floor that was survived."""
     return min((trial.limit_mib for trial in list_survivors(trials)), default=None)
 
 

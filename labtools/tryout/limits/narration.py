@@ -22,7 +22,6 @@ def describe_limit(limit_mib: float) -> str:
 
 
 def describe_trial(trial: Trial) -> str:
-    """Return the outcome of a trial in a few words."""
     if is_cut_short(trial):
         return "ran until the round ended early"
     if trial.outcome is TrialOutcome.UNDECIDED:

@@ -79,7 +79,6 @@ def apply_changes(spec: JSON, changes: Mapping[str, Mapping[str, str]]) -> JSON:
 
 
 def merge_memory(resources: JSON | None, change: Mapping[str, str]) -> JSON:
-    """Return a copy of ``resources`` with another memory request and limit."""
     merged = dict(resources or {})
     for kind, quantity in change.items():
         merged[kind] = {**(merged.get(kind) or {}), "memory": quantity}

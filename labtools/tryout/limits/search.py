@@ -68,7 +68,6 @@ class Search:
         return bool(self.select(SearchStatus.OPEN)) and len(self.rounds) < MOST_ROUNDS
 
     def select(self, *statuses: SearchStatus) -> list[Target]:
-        """Return the targets with these statuses."""
         return [target for target, item in self.targets.items() if item.status in statuses]
 
     def list_related(self, target: Target) -> list[Target]:

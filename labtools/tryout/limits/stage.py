@@ -71,7 +71,6 @@ def _is_decided(status: Status, container: str) -> bool:
 
 
 def collect_samples(ctx: StageContext, extend: watch.Extend | None = None) -> None:
-    """Watch the pods once."""
     with rounds.sample_memory(ctx):
         watch.collect(ctx, extend=extend)
     ctx.save(storage.FILE, storage.read_log(ctx))

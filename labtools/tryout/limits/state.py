@@ -36,5 +36,4 @@ class LimitSearch:
 
     @property
     def is_given_up(self) -> bool:
-        """Whether no limit will be recommended."""
         return self.status not in (SearchStatus.OPEN, SearchStatus.FOUND)

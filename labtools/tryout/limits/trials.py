@@ -29,14 +29,12 @@ class Target(NamedTuple):
 
 
 def read_mib(watch: Round, target: Target, kind: str) -> float | None:
-    """Return the stored memory request or limit of a target, if it has one."""
     resources = watch.get_resources(target.pod, target.container)
     quantity = resources.get(kind, {}).get("memory", "0")
     return parse_memory_bytes(quantity) / MIB or None
 
 
 def read_limit_mib(watch: Round, target: Target) -> float:
-    """Return the stored memory limit of a target, or ``NO_LIMIT``."""
     return read_mib(watch, target, "limits") or NO_LIMIT
 
 

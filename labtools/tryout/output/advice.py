@@ -53,7 +53,6 @@ class PodAnswer:
 
     @classmethod
     def from_round(cls, watch: Round, name: str, expected: Expectations) -> PodAnswer:
-        """Judge a pod."""
         assessment = decide(watch.pods[name], expected)
         caveats = [*_iter_memory_caveats(watch, name, assessment), *_iter_throttling_caveats(watch.pods[name])]
         return cls(watch=watch, name=name, assessment=assessment, caveats=caveats)
@@ -125,7 +124,6 @@ def _join_versions(texts: Mapping[str, str]) -> str:
 
 
 def describe_answer(answer: PodAnswer) -> str:
-    """Return the outcome of a pod on one version, with its cause."""
     assessment = answer.assessment
     text = describe_outcome(answer.pod, assessment).rstrip(". ")
     if assessment.expectations.is_hook and answer.pod.has_trouble and _has_started_early(answer.pod, answer.watch):

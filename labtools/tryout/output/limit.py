@@ -95,7 +95,6 @@ def describe_partial_loads(workloads: Sequence[Workload]) -> list[str]:
 
 
 def _show_notes(search: Search, titles: Mapping[str, str], reading: Reading, jobs: Set[str]) -> None:
-    """Print the footnotes that apply."""
     conditions.show_changes(titles, [reading])
     conditions.show_node([reading], max(watch.watched_s for watch in search.rounds))
     outcomes = {trial.outcome for item in search.targets.values() for trial in item.trials}
@@ -199,7 +198,6 @@ def _show_answer(search: Search, pod: str, title: str, workload: Workload, jobs:
 
 
 def _explain_missing_limit(search: Search, target: Target, jobs: Set[str]) -> str | None:
-    """Return why a target has no tested limit, or None if it has one."""
     if search.targets[target].status is not SearchStatus.FOUND:
         return explain_no_limit(search, target)
     unfinished = find_unfinished(search, target, jobs)

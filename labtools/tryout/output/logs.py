@@ -28,7 +28,6 @@ class Log(NamedTuple):
 
 
 def find_failed_exit(container: WatchedContainer) -> Event | None:
-    """Return the last exit of a container with an error."""
     exits = [event for event in container.events if event.kind is Kind.TERMINATED and event.exit_code]
     return exits[-1] if exits else None
 
@@ -97,7 +96,6 @@ def _merge_repetitions(lines: Sequence[str]) -> list[str]:
 
 
 def _wrap(lines: Sequence[str]) -> list[str]:
-    """Return the lines as they fit the terminal."""
     output = console.output()
     wrapped = []
     for line in lines:

@@ -37,15 +37,12 @@ class VersionResult:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class MeasuredPod:
-    """A pod with its result by version."""
-
     title: str
     caveats: Sequence[TableLine]
     results: Mapping[str, VersionResult]
 
     @property
     def trees(self) -> dict[str, PodTree]:
-        """The tree of each version on which it ran."""
         return {version: result.observed for version, result in self.results.items() if result.observed}
 
     @property

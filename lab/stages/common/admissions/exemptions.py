@@ -32,12 +32,10 @@ _NEVER = {"name": "lab-no-server", "expression": "false"}
 
 
 def get_parameter_kind(obj: Object) -> str:
-    """Return ``spec.paramKind.kind`` of an admission policy, or an empty string."""
     return str(get_mapping(get_mapping(obj, "spec"), "paramKind").get("kind") or "")
 
 
 def has_admission_rules(experiment: Experiment) -> bool:
-    """Return whether an experiment has an admission policy or a webhook."""
     return any(kind in ADMISSION_KINDS or kind.endswith("WebhookConfiguration") for kind in experiment.object_kinds)
 
 

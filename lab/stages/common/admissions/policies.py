@@ -42,11 +42,9 @@ class Policy:
         return not self.resources.isdisjoint(("*", to_resource(kind)))
 
     def selects(self, labels: Object) -> bool:
-        """Return whether it applies in a namespace that has these labels."""
         return all(is_met(requirement, labels) for requirement in self.requirements)
 
     def list_selected_names(self) -> list[str]:
-        """Return the namespaces that its selectors ask for by name."""
         by_name = [term for term in self.requirements if (term.get("key"), term.get("operator")) == (NAME, "In")]
         return [name for term in by_name for name in list_texts(term)]
 
@@ -74,7 +72,6 @@ def list_policies(objects: Sequence[ResidentObject]) -> list[Policy]:
 
 
 def index_labels(objects: Sequence[ResidentObject]) -> dict[str, Object]:
-    """Return the labels of each Namespace among a stage's objects."""
     return {obj.name: get_mapping(obj.manifest["metadata"], "labels") for obj in objects if obj.kind == "Namespace"}
 
 

@@ -46,6 +46,5 @@ def format_rejection(text: str) -> str:
 
 
 def list_quotas(kubectl: Kubectl, quota_namespace: str) -> list[JSON]:
-    """Return the ResourceQuotas of a namespace."""
     response = kubectl.raw(f"/api/v1/namespaces/{quota_namespace}/resourcequotas")
     return list(parse_object(response)["items"])

@@ -161,7 +161,6 @@ def _list_hooked(pod: JSON) -> list[str]:
 
 
 def describe_hook(container: str) -> str:
-    """Return a message saying that a container's postStart hook is still running."""
     return f"container {container} is still in its postStart hook"
 
 

@@ -171,7 +171,6 @@ class Value:
 
     @property
     def is_time(self) -> bool:
-        """Whether the value is a time in seconds."""
         return self.unit == "s" or self.key.endswith(SECONDS)
 
     @property

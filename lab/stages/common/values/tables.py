@@ -102,7 +102,6 @@ class Shown:
     step: str | None = None
 
     def includes(self, read: Read) -> bool:
-        """Return whether a value that a claim has read is among them."""
         is_of_pod = not self.pod or self.pod == (read.pod or read.item or self.pod)
         return is_of_pod and read.step == self.step and read.name in self.names
 
@@ -140,7 +139,6 @@ class Entry:
         tone: Tone = "",
         subject: TableSubject | None = None,
     ) -> Entry:
-        """Return a table entry for a measured number. If ``measurement`` is None, the entry says ``unknown``."""
         if measurement is None:
             return cls(row, UNKNOWN, column, subject=subject)
         text = measurement.format([measurement.value])
@@ -148,7 +146,6 @@ class Entry:
 
     @property
     def is_known(self) -> bool:
-        """Whether the value was measured."""
         return self.text != UNKNOWN
 
     def format_published(self) -> str:
@@ -220,7 +217,6 @@ def label_pods(pods: Mapping[str, Any], labels: Labels) -> list[tuple[str, str]]
 
 
 def format_known(value: object) -> str:
-    """Return a value as text for a table, or ``unknown`` if it is None."""
     if value is None:
         return UNKNOWN
     if isinstance(value, int | float) and not isinstance(value, bool):

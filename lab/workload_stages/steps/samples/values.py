@@ -40,7 +40,6 @@ class Quantity:
     is_rate: bool = False
 
     def select(self, samples: Sequence[Any]) -> list[tuple[Any, SampleValue]]:
-        """Return the samples that have this quantity, each with its value."""
         read = attrgetter(self.name)
         if self.is_rate:
             return [(sample, read(sample.rate)) for sample in samples if sample.rate]
@@ -75,6 +74,5 @@ def _view(quantity: Quantity, owner: Sampled) -> SampleList | UnknownPart:
 
 
 def declare_samples[T](quantities: Sequence[Quantity], select: Callable[[T], Sampled]) -> Alias[T]:
-    """Declare ``samples``, which has a list for each quantity."""
     record = Record[Sampled]([Field(quantity.name, partial(_view, quantity)) for quantity in quantities])
     return Alias(Nested("samples", record, select))
