@@ -18,19 +18,23 @@ from lab.stages import by_name
 from lab.stages.common.contract import Options
 
 DEFAULTS = {"--reps": Options().reps, "--order": Options().order}
+ROUNDS = "rounds"
+"""The key in ``Attempt.extra`` with the explicit ``--reps`` that repeated ``steps``. No stamp has that flag."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Rerun:
     """What one command measures, on the kind of node of an ``example``.
 
-    ``sampling`` has the values of ``--reps`` and ``--order`` that its stages use.
+    ``sampling`` has the values of ``--reps`` and ``--order`` that its stages use. ``rounds`` says how often it runs
+    ``steps``.
     """
 
     example: Attempt
     cells: Sequence[Cell]
     stages: Sequence[str]
     sampling: Mapping[str, Any]
+    rounds: int = 1
 
     @property
     def provider(self) -> str:
@@ -48,6 +52,7 @@ class Rerun:
             "stages": tuple(self.stages),
             **further,
             **{flag.removeprefix("--"): value for flag, value in self.sampling.items() if value != DEFAULTS[flag]},
+            **({"reps": self.rounds} if self.rounds > 1 else {}),
             "distro": distro if provider.is_local and distro != "upstream" else None,
             "provider": self.provider,
         }
@@ -87,7 +92,7 @@ def plan_missing[Stored: Attempt](grid: ResultGrid[Stored]) -> list[Rerun]:
         cells += [
             entry.cell for entry in grid.standings if entry.changes and (entry.kind, entry.stage) == (kind, stage)
         ]
-        reruns.append(Rerun(example=by_kind[kind][0], cells=cells, stages=[stage], sampling=_choose_sampling(table)))
+        reruns.append(_plan_cells(by_kind[kind][0], stage, cells, table))
     return _merge(reruns, fills_gaps=True)
 
 
@@ -137,8 +142,13 @@ def _choose_sampling(table: Sequence[Attempt]) -> dict[str, Any]:
 
 
 def _plan_stage(table: Sequence[Attempt]) -> Rerun:
-    cells = [attempt.cell for attempt in table]
-    return Rerun(example=table[0], cells=cells, stages=[table[0].stage], sampling=_choose_sampling(table))
+    return _plan_cells(table[0], table[0].stage, [attempt.cell for attempt in table], table)
+
+
+def _plan_cells(example: Attempt, stage: str, cells: Sequence[Cell], table: Sequence[Attempt]) -> Rerun:
+    """Return the run that measures these cells with the repetitions that the stage has in ``table``."""
+    rounds = max((attempt.extra.get(ROUNDS, 1) for attempt in table), default=1)
+    return Rerun(example=example, cells=cells, stages=[stage], sampling=_choose_sampling(table), rounds=rounds)
 
 
 def _merge(reruns: Sequence[Rerun], *, fills_gaps: bool) -> list[Rerun]:
@@ -152,6 +162,7 @@ def _merge(reruns: Sequence[Rerun], *, fills_gaps: bool) -> list[Rerun]:
                     cells=[*other.cells, *rerun.cells],
                     stages=[*other.stages, *rerun.stages],
                     sampling={**other.sampling, **rerun.sampling},
+                    rounds=max(other.rounds, rerun.rounds),
                 )
                 break
         else:
@@ -161,4 +172,14 @@ def _merge(reruns: Sequence[Rerun], *, fills_gaps: bool) -> list[Rerun]:
 
 def _can_merge(rerun: Rerun, other: Rerun) -> bool:
     has_same_sampling = all(other.sampling.get(flag, value) == value for flag, value in rerun.sampling.items())
-    return has_same_sampling and get_facts(rerun.example) == get_facts(other.example)
+    keeps_rounds = _keeps_rounds(rerun, other) and _keeps_rounds(other, rerun)
+    return has_same_sampling and keeps_rounds and get_facts(rerun.example) == get_facts(other.example)
+
+
+def _keeps_rounds(rerun: Rerun, other: Rerun) -> bool:
+    """Return whether the ``--reps`` that ``other`` needs would run the steps of ``rerun`` as often as it does."""
+    reps = other.sampling.get("--reps")
+    if "steps" not in rerun.stages or reps in (None, rerun.rounds):
+        return True
+    # The default needs no flag.
+    return rerun.rounds == 1 and reps == DEFAULTS["--reps"]

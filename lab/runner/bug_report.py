@@ -48,7 +48,8 @@ class BugReport:
         self.errors: list[str] = []
         self.raw_folders: dict[str, Path] = {}
         self._saved_errors = 0
-        self._folder = locate_folder(plan, lab) / f"{cell.name}.{stages[0]}"
+        suffix = f".round-{plan.rounds.number}" if plan.rounds.number > 1 else ""
+        self._folder = locate_folder(plan, lab) / f"{cell.name}.{stages[0]}{suffix}"
         self._lab = lab
         self._header = [
             f"node lab {__version__}, Python {platform.python_version()}, {platform.platform()}",

@@ -5,6 +5,7 @@ from dataclasses import asdict
 
 from lab.core.formatting import MIB
 from lab.core.model import Cell, TransportError
+from lab.core.signals import has_received_signal
 from lab.kubernetes.contract import Cluster
 from lab.nodes.host import read_connected_s
 from lab.runner.bug_report import BugReport
@@ -13,6 +14,7 @@ from lab.runner.estimate import describe_conditions, estimate_phases
 from lab.runner.lab import Lab
 from lab.runner.monitor import allows_confinement
 from lab.runner.plan import Plan
+from lab.runner.rounds import needs_further_round
 from lab.stages.common.contract import Stage
 
 
@@ -67,11 +69,13 @@ class CellRun:
         """Return whether the node should stay running after the run, as ``--keep`` asks.
 
         After an error, the node stays unless ``--keep`` is ``never``. Without an error, the node stays only if
-        ``--keep`` is ``always`` and Kubernetes has been installed.
+        ``--keep`` is ``always`` and Kubernetes has been installed. Of several rounds, only the last keeps its node.
         """
-        if self.bug_report.errors:
-            return self.plan.keep != "never"
-        return self.plan.keep == "always" and "install" in self._durations_s
+        if self.plan.keep == "never":
+            return False
+        if not has_received_signal() and needs_further_round(self.cell, self.plan, self.lab):
+            return False
+        return bool(self.bug_report.errors) or (self.plan.keep == "always" and "install" in self._durations_s)
 
     def log(self, text: str) -> None:
         """Print a permanent log line, prefixed with the Kubernetes version and feature gates under test."""

@@ -5,10 +5,12 @@ from dataclasses import asdict, dataclass
 from decimal import Decimal
 from pathlib import Path
 
+from lab.core.formatting import group_pairs
 from lab.core.model import Cell, UsageError, sha256_json
 from lab.kubernetes import distro
 from lab.runner.lab import Lab
 from lab.runner.plan import Plan
+from lab.runner.rounds import list_later_rounds
 from lab.runner.schedule import split_into_batches
 
 LOCAL_PHASES = {"boot": 0.0, "install": 15.0}
@@ -31,17 +33,32 @@ class Estimate:
 
 
 def estimate_cost(plan: Plan, lab: Lab) -> Estimate:
-    """Estimate the duration and cost of a plan. A rented node costs at least one cent."""
+    """Estimate the duration and cost of a plan with all its rounds."""
     if not plan.cells:
         return Estimate(nodes=0, minutes=0, dollars=0.0, hourly_price=Decimal(0))
-    durations = [sum(estimate_phases(cell, plan, lab).values()) for cell in plan.cells]
+    rounds = _group_rounds(plan)
+    return Estimate(
+        nodes=sum(times * len(example.cells) for example, times in rounds),
+        minutes=max(1, round(estimate_duration(plan, lab) / 60)),
+        dollars=float(sum(times * estimate_rent(example, lab) for example, times in rounds)),
+        hourly_price=Decimal(lab.provider.hourly_price()),
+    )
+
+
+def _group_rounds(plan: Plan) -> list[tuple[Plan, int]]:
+    """Return the plan and its later rounds, each with the number of rounds that take as long."""
+    by_cells = group_pairs((later.cells, later) for later in list_later_rounds(plan))
+    return [(plan, 1), *((equal[0], len(equal)) for equal in by_cells.values())]
+
+
+def estimate_rent(plan: Plan, lab: Lab) -> Decimal:
+    """Estimate the US dollars for the nodes of one round. A rented node costs at least one cent."""
     price = Decimal(lab.provider.hourly_price())
     dollars = Decimal(0)
-    if price:
-        for seconds in durations:
-            dollars += max(Decimal("0.01"), price * Decimal(seconds) / 3600)
-    minutes = max(1, round(estimate_duration(plan, lab) / 60))
-    return Estimate(nodes=len(plan.cells), minutes=minutes, dollars=float(dollars), hourly_price=price)
+    for cell in plan.cells if price else ():
+        seconds = sum(estimate_phases(cell, plan, lab).values())
+        dollars += max(Decimal("0.01"), price * Decimal(seconds) / 3600)
+    return dollars
 
 
 def check_cost(cost: Estimate, max_cost: float | None, consequence: str = "nothing was started") -> None:
@@ -51,15 +68,20 @@ def check_cost(cost: Estimate, max_cost: float | None, consequence: str = "nothi
 
 
 def estimate_duration(plan: Plan, lab: Lab) -> float:
-    """Estimate the wall-clock seconds of a plan."""
+    """Estimate the wall-clock seconds of a plan with all its rounds."""
     total = 0.0
-    for batch in split_into_batches(plan, lab):
-        lanes = [0.0] * batch.parallel
-        for cell in batch.cells:
-            first_free = lanes.index(min(lanes))
-            lanes[first_free] += sum(estimate_phases(cell, batch, lab).values())
-        total += max(lanes)
+    for example, times in _group_rounds(plan):
+        total += times * sum(estimate_batch(batch, lab) for batch in split_into_batches(example, lab))
     return total
+
+
+def estimate_batch(batch: Plan, lab: Lab) -> float:
+    """Estimate the wall-clock seconds in which each cell of a batch is measured on one node."""
+    lanes = [0.0] * batch.parallel
+    for cell in batch.cells:
+        first_free = lanes.index(min(lanes))
+        lanes[first_free] += sum(estimate_phases(cell, batch, lab).values())
+    return max(lanes)
 
 
 def estimate_phases(cell: Cell, plan: Plan, lab: Lab) -> dict[str, float]:

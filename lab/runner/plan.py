@@ -10,6 +10,24 @@ from lab.core.model import Cell
 from lab.core.run_arguments import list_arguments
 from lab.stages.common.contract import Options, Stage
 
+STEPS = "steps"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Rounds:
+    """How often a run measures the ``steps`` stage, as :mod:`lab.runner.rounds` describes."""
+
+    wanted: int = 1
+    """The value of an explicit ``--reps``. The default of that flag, and a preset's, do not repeat the stage."""
+    limit: int = 1
+    """The most rounds that this process runs. A Dask worker runs one, and its client starts the others."""
+    number: int = 1
+    """The round that the plan is for."""
+    counted: Mapping[Cell, int] | None = None
+    """With ``--missing``, how many stored attempts counted when the run began."""
+    stages: tuple[str, ...] = (STEPS,)
+    """The stages that a further round runs."""
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Plan:
@@ -24,6 +42,9 @@ class Plan:
     options: Options
     seed: int
     keep: str = "never"
+    rounds: Rounds = Rounds()
+    preset: str | None = None
+    max_cost: float | None = None
     reused: frozenset[tuple[Cell, str]] = frozenset()
     """The measurements that the run skips because it reuses a stored result, as (cell, stage name) pairs."""
     parallel: int = 1
@@ -38,13 +59,19 @@ class Plan:
         """Return the stages to measure on one Kubernetes version, leaving out those whose stored result is reused."""
         return tuple(stage for stage in self.stages if (cell, stage.name) not in self.reused)
 
+    def count_rounds(self, cell: Cell) -> int:
+        """Return how often the run measures ``steps`` on one Kubernetes version, if each new attempt counts."""
+        if all(stage.name != STEPS for stage in self.select_stages(cell)):
+            return 0
+        counted = self.rounds.counted or {}
+        return min(self.rounds.wanted - counted.get(cell, 0), self.rounds.limit)
+
     def list_arguments(self, cell: Cell) -> list[str]:
         """Return the `lab run` arguments that measure only ``cell``, for example on a Dask worker or in a CI job.
 
         They start like ``--distro upstream --versions v1.37.1 --stages class,cpu``.
         """
         stages = self.select_stages(cell)
-        repeats = any(stage.repeats for stage in stages) and not self.options.quick
         options = {
             "distro": cell.distro,
             "versions": cell.version,
@@ -53,9 +80,18 @@ class Plan:
             "order": self.options.order,
             "seed": self.seed if self.options.order == "random" else None,
             "quick": self.options.quick,
-            "reps": self.options.reps if repeats else None,
         }
-        return list_arguments(options)
+        return list_arguments(options | self._select_repetitions(cell))
+
+    def _select_repetitions(self, cell: Cell) -> dict[str, object]:
+        """Return the option that repeats the same stages as this plan."""
+        rounds = self.count_rounds(cell)
+        if self.options.quick or not any(stage.repeats for stage in self.select_stages(cell)):
+            return {"reps": rounds if rounds > 1 else None}
+        if rounds and self.options.reps != self.rounds.wanted:
+            # The number is a preset's or the default. As a flag, it would repeat the steps too.
+            return {"preset": self.preset}
+        return {"reps": self.options.reps}
 
 
 def new_run_id() -> str:

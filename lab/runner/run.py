@@ -3,20 +3,22 @@
 `lab run`, `lab try` and `lab bisect` all use this module.
 """
 
-from collections.abc import Callable, Sequence
+import math
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 
-from lab.core.model import EXIT_OK, ProviderRefusal, combine_exit_codes
+from lab.core.model import EXIT_OK, CleanupError, ProviderRefusal, combine_exit_codes
 from lab.core.signals import interrupt_on_signal
 from lab.results.reading import Reading, read_all
 from lab.results.store import Attempt
 from lab.runner import bug_report, busy_machine, dask_workers
-from lab.runner.estimate import estimate_duration
+from lab.runner.estimate import estimate_batch, estimate_cost, estimate_duration, estimate_rent
 from lab.runner.failures import OnFailure, ignore_failure
 from lab.runner.lab import Lab
 from lab.runner.plan import Plan
 from lab.runner.prebuild import build_missing
 from lab.runner.processes import CellExit, run_in_parallel
+from lab.runner.rounds import describe_round, plan_next_round
 from lab.runner.schedule import split_into_batches
 from lab.runner.validation import prepare_images
 from lab.stages.common.other_work.quiet import WaitBudget
@@ -45,7 +47,7 @@ def run_plan(
     try:
         with interrupt_on_signal():
             if dask:
-                return dask_workers.run_on_dask(dask, plan, lab, on_failure)
+                return _run_on_workers(dask, plan, lab, on_failure)
             return run_batches(plan, lab, on_kept, on_failure)
     finally:
         logs = bug_report.locate_folder(plan, lab)
@@ -56,7 +58,8 @@ def run_plan(
 def run_batches(plan: Plan, lab: Lab, on_kept: Callable[[str], None], on_failure: OnFailure = ignore_failure) -> int:
     """Measure all Kubernetes versions of the plan in child processes, and return the most severe exit code.
 
-    Raise ProviderRefusal if every child ended with an error that stops the whole run, such as a full disk.
+    No further round starts once a node was left behind. Raise ProviderRefusal if every child ended with an error that
+    stops the whole run, such as a full disk.
     """
     prepare_images(plan, lab)
     lab = replace(lab, wait_budget=WaitBudget(is_shared=lab.provider.is_local))
@@ -67,16 +70,49 @@ def run_batches(plan: Plan, lab: Lab, on_kept: Callable[[str], None], on_failure
         if lab.experiment.program:
             # Built here, so that a compile error is reported once and not by every cell.
             lab.kubernetes.prepare_program(lab.experiment.program)
-        batches = split_into_batches(plan, lab)
-        for index, batch in enumerate(batches):
-            remaining_s = sum(estimate_duration(later, lab) for later in batches[index:])
-            stage_names = ", ".join(stage.name for stage in batch.stages)
-            # The plan has named the stages of a single batch.
-            lab.display.update("run", stage_names, remaining_s, is_announced=len(batches) == 1)
-            exits += run_in_parallel(batch, lab, on_kept, on_failure)
-            if any(result.refusal for result in exits):
+        for current in _iter_rounds(plan, lab):
+            remaining_s = estimate_duration(current, lab)
+            batches = split_into_batches(current, lab)
+            for batch in batches:
+                stage_names = ", ".join(stage.name for stage in batch.stages)
+                # The plan has named the stages of a single batch.
+                lab.display.update("run", stage_names, remaining_s, is_announced=len(batches) == 1)
+                remaining_s -= estimate_batch(batch, lab)
+                exits += run_in_parallel(batch, lab, on_kept, on_failure)
+                if any(result.refusal for result in exits):
+                    break
+            if any(result.refusal or result.code == CleanupError.exit_code for result in exits):
                 break
     return _combine_exits(exits, lab)
+
+
+def _run_on_workers(address: str, plan: Plan, lab: Lab, on_failure: OnFailure) -> int:
+    codes = []
+    for current in _iter_rounds(plan, lab):
+        codes.append(dask_workers.run_on_dask(address, current, lab, on_failure))
+        if CleanupError.exit_code in codes:
+            break
+    return combine_exit_codes(codes)
+
+
+def _iter_rounds(plan: Plan, lab: Lab) -> Iterator[Plan]:
+    """Yield the plan of each round, once the caller has run the previous one.
+
+    The estimate that ``--max-cost`` has allowed lacks the rounds that replace attempts which do not count.
+    """
+    spare_dollars = math.inf if plan.max_cost is None else plan.max_cost - estimate_cost(plan, lab).dollars
+    while plan.cells:
+        if plan.rounds.limit > 1 and any(map(plan.count_rounds, plan.cells)):
+            lab.log(describe_round(plan))
+        yield plan
+        plan = plan_next_round(plan, lab)
+        unplanned = tuple(cell for cell in plan.cells if plan.count_rounds(cell) < plan.rounds.number)
+        if unplanned:
+            spare_dollars -= float(estimate_rent(replace(plan, cells=unplanned), lab))
+        if unplanned and spare_dollars < 0:
+            labels = ", ".join(cell.label for cell in unplanned)
+            lab.log(f"warning: --max-cost {plan.max_cost:g} allows no further round on {labels}")
+            plan = replace(plan, cells=tuple(cell for cell in plan.cells if cell not in unplanned))
 
 
 def _combine_exits(exits: Sequence[CellExit], lab: Lab) -> int:

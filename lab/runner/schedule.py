@@ -39,13 +39,18 @@ def assess_plan(plan: Plan, lab: Lab, *, with_reference: bool = False) -> list[S
     return standings
 
 
-def keep_worker_threshold(standings: Sequence[Standing], lab: Lab) -> list[Standing]:
-    """Return the standings with those eviction stages to repeat without which a worker would get another threshold.
+def do_workers_need_eviction(lab: Lab) -> bool:
+    """Return whether a worker gets the eviction threshold of the run only if it measures an eviction stage.
 
     A Dask worker or a CI job is told only the stages that it measures. If nothing but ``--stages`` names an eviction
     stage, a worker that skips that stage would measure the others with the default threshold.
     """
-    if build_kubelet_settings(lab.experiment, lab.claims.stages) == lab.kubelet_settings:
+    return build_kubelet_settings(lab.experiment, lab.claims.stages) != lab.kubelet_settings
+
+
+def keep_worker_threshold(standings: Sequence[Standing], lab: Lab) -> list[Standing]:
+    """Return the standings with those eviction stages to repeat without which a worker would get another threshold."""
+    if not do_workers_need_eviction(lab):
         return list(standings)
     pending = [standing for standing in standings if standing.needs_run]
     with_eviction = {standing.cell for standing in pending if standing.stage in EVICTION_STAGES}

@@ -93,7 +93,8 @@ class Flags:
             "--reps",
             metavar="N",
             min=1,
-            help="Repetitions of the cpu, eviction and watch stages (default: 3).",
+            help="Repetitions of the cpu, eviction and watch stages (default: 3), "
+            "and rounds of steps, each on new nodes (default: 1).",
             rich_help_panel=REPETITIONS,
         ),
     ] = None

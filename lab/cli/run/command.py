@@ -21,8 +21,9 @@ lazy from lab.runner.estimate import Estimate, check_cost, estimate_cost
 lazy from lab.runner.failures import CellFailure
 lazy from lab.runner.github_actions import render_workflow
 lazy from lab.runner.lab import Lab
-lazy from lab.runner.plan import Plan
+lazy from lab.runner.plan import STEPS, Plan
 lazy from lab.runner.prebuild import NodeBuildError
+lazy from lab.runner.rounds import credit_attempts, require_rounds
 lazy from lab.runner.run import run_plan
 lazy from lab.runner.schedule import assess_plan, drop_measured, keep_worker_threshold, list_reusable
 lazy from lab.runner.validation import explain_uncommitted, list_warnings, require_releases, validate_settings
@@ -60,7 +61,10 @@ def _execute(flags: Flags) -> int:
     set_verbose(flags.verbose or is_verbose())
     requested, lab = make_plan(flags)
     validate_settings(requested, lab, is_remote=flags.is_remote)
-    standings = assess_plan(requested, lab) if flags.missing else []
+    standings = []
+    if flags.missing:
+        standings = require_rounds(assess_plan(requested, lab), requested)
+        requested = credit_attempts(requested, standings)
     if flags.is_remote:
         standings = keep_worker_threshold(standings, lab)
     reused = list_reusable(standings)
@@ -133,7 +137,7 @@ def _list_unused_flags(flags: Flags, plan: Plan) -> list[str]:
         warnings.append("--seed has no effect without --order random")
     if flags.quick and (flags.reps or 1) > 1:
         warnings.append("--reps has no effect with --quick, which runs one repetition")
-    elif flags.reps and plan.stages and not any(stage.repeats for stage in plan.stages):
+    elif flags.reps and plan.stages and not any(stage.repeats or stage.name == STEPS for stage in plan.stages):
         warnings.append("--reps has no effect, because each of the planned stages runs only once")
     return warnings
 
@@ -149,7 +153,7 @@ def _serialize_plan(requested: Plan, plan: Plan, lab: Lab, cost: Estimate) -> di
         "distro": requested.cells[0].distro,
         "cells": [cell.label for cell in plan.cells],
         "stages": [stage.name for stage in requested.stages],
-        "nodes": len(plan.cells),
+        "nodes": cost.nodes,
         "minutes": cost.minutes,
         "dollars": cost.dollars,
         "node_commands": list_node_commands(plan, lab),

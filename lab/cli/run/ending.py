@@ -17,6 +17,7 @@ from lab.results.tables import group_attempts
 from lab.runner.failures import CellFailure
 from lab.runner.lab import Lab
 from lab.runner.plan import Plan
+from lab.runner.rounds import describe_count, lacks_rounds, require_rounds
 from lab.runner.schedule import assess_plan, list_reusable
 
 CONTINUE = "continue the run."
@@ -87,7 +88,7 @@ class RunEnding:
     def advise(self, advice: str) -> list[str]:
         """Return the lines with the user's command, as it continues the run. A complete run has none."""
         groups = group_attempts(self.readings, self.lab.experiment, self.lab.claims.stages)
-        standings = [standing for group in groups for standing in group.standings]
+        standings = require_rounds([standing for group in groups for standing in group.standings], self.plan)
         unfinished = list_unmeasured(list_reusable(standings), self.plan)
         if not unfinished:
             return [] if all(reading.is_complete for reading in self.readings) else [f"Next: {CORRECT}"]
@@ -107,6 +108,11 @@ class RunEnding:
         lines = describe_stages("Your earlier results still count for", earlier)
         if earlier == unfinished:
             return [*lines, f"To add an attempt anyway, run: {repetition.strip()}"]
+        lines += [
+            f"On {standing.cell.label}, {standing.stage} {describe_count(standing, self.plan)}."
+            for standing in standings
+            if lacks_rounds(standing, self.plan)
+        ]
         return [*lines, f"Next: {advice}", format_run(replace(flags, missing=True), provider)]
 
     def advise_cost(self, dollars: float) -> list[str]:
@@ -118,7 +124,8 @@ class RunEnding:
     def _find_reusable(self) -> set[tuple[Cell, str]]:
         # The run may have ended because its provider cannot be reached.
         with suppress(LabError, OSError):
-            return {(attempt.cell, attempt.stage) for attempt in list_reusable(assess_plan(self.plan, self.lab))}
+            standings = require_rounds(assess_plan(self.plan, self.lab), self.plan)
+            return {(attempt.cell, attempt.stage) for attempt in list_reusable(standings)}
         return set()
 
 

@@ -24,12 +24,14 @@ lazy from lab.results.standing import Standing
 lazy from lab.runner.cells import apply_path, make_cells
 lazy from lab.runner.estimate import Estimate
 lazy from lab.runner.lab import Lab
-lazy from lab.runner.plan import Plan, new_run_id
-lazy from lab.runner.schedule import set_parallel
+lazy from lab.runner.plan import STEPS, Plan, Rounds, new_run_id
+lazy from lab.runner.rounds import describe_count, lacks_rounds
+lazy from lab.runner.schedule import do_workers_need_eviction, set_parallel
 lazy from lab.runner.validation import check_provider, choose_distro
 lazy from lab.stages.common.admissions import placement
 lazy from lab.stages.common.admissions.records import format_substitutions
 lazy from lab.stages.common.contract import Options
+lazy from lab.stages.eviction.threshold import EVICTION_STAGES
 
 
 def make_plan(flags: Flags, *, warns: bool = True) -> tuple[Plan, Lab]:
@@ -120,10 +122,22 @@ def _build_plan(cells: tuple[Cell, ...], stage_names: list[str], flags: Flags, p
         options=Options(quick=flags.quick, reps=flags.reps or preset.reps, order=flags.order),
         seed=random.randrange(1 << 31) if flags.seed is None else flags.seed,
         keep=flags.keep,
+        rounds=_plan_rounds(flags, lab),
+        preset=flags.preset,
+        max_cost=flags.max_cost,
     )
     if flags.is_remote:
         return plan
     return set_parallel(plan, lab, flags.parallel)
+
+
+def _plan_rounds(flags: Flags, lab: Lab) -> Rounds:
+    if flags.quick or not flags.reps:
+        return Rounds()
+    rounds = Rounds(wanted=flags.reps, limit=1 if flags.counted_elsewhere else flags.reps)
+    if flags.dask and do_workers_need_eviction(lab):
+        return replace(rounds, stages=(STEPS, *EVICTION_STAGES))
+    return rounds
 
 
 def describe_rental(cost: Estimate, nodes: NodeFlags) -> list[str]:
@@ -152,7 +166,8 @@ def describe(plan: Plan, lab: Lab, cost: Estimate, missing: Sequence[Standing] =
         lines.append(f"No experiment here: using the bundled one, from the article. Results: {lab.store.root}/")
     labels = [cell.label for cell in plan.cells]
     running = [stage.name for stage in plan.stages]
-    lines += _describe_missing(missing, lab) or [f"{', '.join(labels)}: {', '.join(running)}"]
+    lines += _describe_missing(missing, plan, lab) or [f"{', '.join(labels)}: {', '.join(running)}"]
+    lines += _describe_rounds(plan)
     lines.append(describe_cost(lab, cost))
     skipped = [claim for claim in lab.claims.claims if claim.stage not in running]
     if skipped and not missing:
@@ -168,9 +183,23 @@ def describe(plan: Plan, lab: Lab, cost: Estimate, missing: Sequence[Standing] =
     return lines + format_substitutions(substitutions) + _describe_node_access(plan, lab)
 
 
-def _describe_missing(missing: Sequence[Standing], lab: Lab) -> list[str]:
+def _describe_rounds(plan: Plan) -> list[str]:
+    if plan.rounds.limit == 1 or not _has_steps(plan):
+        return []
+    planned = max(map(plan.count_rounds, plan.cells))
+    text = f"steps runs in {count(planned, 'round')}, on new nodes"
+    if plan.rounds.counted and planned < plan.rounds.limit:
+        text += f"; up to {plan.rounds.limit} if an attempt does not count"
+    return [text]
+
+
+def _describe_missing(missing: Sequence[Standing], plan: Plan, lab: Lab) -> list[str]:
     """Return lines such as ``v1.36.5, v1.37.1: cpu, eviction (not measured yet)``."""
-    by_reason = group_pairs(((entry.cell.label, entry.explain(lab.experiment)), entry.stage) for entry in missing)
+
+    def explain(entry: Standing) -> str:
+        return describe_count(entry, plan) if lacks_rounds(entry, plan) else entry.explain(lab.experiment)
+
+    by_reason = group_pairs(((entry.cell.label, explain(entry)), entry.stage) for entry in missing)
     by_text = group_pairs((f"{', '.join(stages)} ({reason})", label) for (label, reason), stages in by_reason.items())
     return [f"{', '.join(labels)}: {text}" for text, labels in by_text.items()]
 
@@ -202,4 +231,4 @@ def _describe_node_access(plan: Plan, lab: Lab) -> list[str]:
 
 
 def _has_steps(plan: Plan) -> bool:
-    return any(stage.name == "steps" for stage in plan.stages)
+    return any(stage.name == STEPS for stage in plan.stages)

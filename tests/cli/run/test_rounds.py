@@ -1,0 +1,308 @@
+"""An explicit ``--reps`` repeats ``steps`` in rounds. The nodes replay a capture, and fail on request."""
+
+import json
+import os
+import shlex
+import signal
+import time
+from contextlib import nullcontext
+from dataclasses import replace
+from decimal import Decimal
+from itertools import pairwise
+from pathlib import Path
+
+import pytest
+import yaml
+
+from lab import stages
+from lab.claims.judge import VALID_STEPS
+from lab.cli.main import main
+from lab.core.model import (
+    EXIT_BUG,
+    EXIT_FALSIFIED,
+    EXIT_INTERRUPTED,
+    EXIT_LEFT_BEHIND,
+    EXIT_NODE,
+    EXIT_OK,
+    EXIT_USAGE,
+    CleanupError,
+    NodeError,
+    NodeFault,
+)
+from lab.nodes import load_provider
+from lab.results.store import Store
+from lab.runner import attempt, dask_workers, keeping, monitor
+from tests.cli.replayed_clone import SIGNAL_WAIT_S, Clone
+from tests.helpers.raw import read_raw
+
+CASES = """
+presets.five = { versions = ["1.37"], reps = 5 }
+stages.steps = {}
+
+[[steps]]
+name = "race"
+exec = { node = true, command = "echo won=1" }
+"""
+CLAIM = """
+```yaml
+id: wins
+stage: steps
+title: The race is won
+when: "True"
+predict: steps.race.values.won == 1
+falsify: steps.race.values.won == 0
+```
+"""
+CAPTURE = read_raw("tests/data/captures/timeline")
+NEW = ["--versions", "v1.37.1"]
+BOTH = ["--versions", "v1.34.12,v1.37.1"]
+
+
+class Race:
+    """Replays the step. ``outcomes`` has what happens on the next nodes of v1.37.1; afterwards the race is won."""
+
+    def __init__(self, folder, capfd):
+        self.outcomes = []
+        self._log = folder / "raced"
+        self._log.touch()
+        self._capfd = capfd
+        self._pid = os.getpid()
+        self._store = Store(folder / "question/results")
+
+    def collect(self, ctx):
+        outcome = "won"
+        if ctx.cluster.cell.version.startswith("v1.37.1"):
+            number = len(self._log.read_text())
+            self._log.write_text("x" * (number + 1))
+            outcome = [*self.outcomes[number:], "won"][0]
+        if outcome == "Ctrl-C":
+            os.kill(self._pid, signal.SIGINT)
+            time.sleep(SIGNAL_WAIT_S)
+        if outcome == "node fails":
+            raise NodeFault("the node no longer answers")
+        ctx.save("plan.json", json.dumps({"steps": ctx.experiment.step_tables}))
+        for name, text in CAPTURE.items():
+            if name.startswith("1-") and name != "1-answer.json":
+                ctx.save(name, text)
+        command = {"exit_code": 0, "cut": [], "stdout": f"won={int(outcome != 'lost')}", "stderr": ""}
+        ctx.save("1-answer.json", json.dumps({"exit": 0, "text": "", **command}))
+        if outcome == "does not count":
+            ctx.save(VALID_STEPS, "0\n")
+            ctx.problems.append("the connection was lost")
+
+    def lab(self, *arguments):
+        """Return the exit code of a command, and all that it printed."""
+        self._capfd.readouterr()
+        code = main(list(arguments))
+        output = "".join(self._capfd.readouterr())
+        assert code != EXIT_BUG, output
+        return code, output
+
+    def plan(self, *arguments):
+        self._capfd.readouterr()
+        assert main(["plan", "--json", *arguments]) == EXIT_OK
+        return json.loads(self._capfd.readouterr().out)
+
+    def list_attempts(self, stage="steps"):
+        return self._store.attempts(stage=stage)
+
+
+@pytest.fixture
+def race(experiment, tmp_path, monkeypatch, capfd):
+    race = Race(tmp_path, capfd)
+    (experiment.folder / "manifests/cases.toml").write_text(CASES)
+    experiment.write(CLAIM)
+    monkeypatch.setitem(stages.by_name.loaded, "steps", replace(stages.by_name["steps"], collect=race.collect))
+    monkeypatch.setattr(monitor, "watch", lambda stage, context, confinement: nullcontext())
+    previous = signal.signal(signal.SIGINT, signal.default_int_handler)
+    yield race
+    signal.signal(signal.SIGINT, previous)
+
+
+@pytest.fixture
+def node(node, monkeypatch):
+    """The fake node, which here also runs commands, and stands for the nodes of workers."""
+    node.check_commands_allowed = lambda commands: None
+    monkeypatch.setattr("lab.cli.run.planning.load_provider", load_provider)
+    return node
+
+
+@pytest.fixture
+def account(race, tmp_path, monkeypatch, capfd):
+    """The mock account, in which the race runs on droplets."""
+    collect = attempt._collect_and_check
+    clone = Clone(tmp_path, monkeypatch, capfd)
+    monkeypatch.setattr(attempt, "_collect_and_check", collect)
+    with clone.use_droplets():
+        yield clone.account
+
+
+def count_created(account):
+    return [call[:2] for call in account.calls].count(("POST", "droplets"))
+
+
+def find_command(output):
+    """Return the arguments of the last `lab run` that the output advises."""
+    return ["run", *shlex.split(output.replace("\\\n", "").rpartition("lab run ")[2].splitlines()[0])]
+
+
+def test_each_round_has_new_nodes_and_only_the_first_runs_other_stages(race, node):
+    race.outcomes = ["won", "lost", "won"]
+
+    code, output = race.lab("run", *BOTH, "--stages", "class,steps", "--reps", "3")
+
+    assert code == EXIT_FALSIFIED
+    assert (node.count_nodes(), len(race.list_attempts()), len(race.list_attempts("class"))) == (6, 6, 2)
+    assert "round 3 of 3: v1.34.12, v1.37.1" in output
+    assert "no effect" not in output
+
+
+def test_the_flag_enters_no_stamp(race, node):
+    race.lab("run", *NEW)
+    race.lab("run", *NEW, "--reps", "2")
+    assert [attempt.stamp for attempt in race.list_attempts()] == [race.list_attempts()[0].stamp] * 3
+
+
+@pytest.mark.parametrize(
+    ("arguments", "nodes"),
+    [
+        (NEW, 1),
+        (["--preset", "five"], 1),
+        (["--preset", "five", "--reps", "2"], 2),
+        ([*NEW, "--reps", "3", "--quick"], 1),
+        ([*NEW, "--reps", "3", "--stages", "class"], 1),
+        ([*BOTH, "--reps", "3"], 6),
+    ],
+)
+def test_only_an_explicit_flag_plans_rounds(race, node, arguments, nodes):
+    assert race.plan(*arguments)["nodes"] == nodes
+
+
+def test_an_upgrade_path_is_repeated_too(race, node, experiment):
+    experiment.write(CLAIM.replace("race.values.won", "start.number"))
+    assert race.plan("--path", "v1.36.5,v1.37.1", "--reps", "4")["nodes"] == 4
+
+
+def test_time_and_cost_include_the_rounds(race, node):
+    node.price = Decimal(36)
+    once, often = (race.plan(*NEW, "--reps", reps) for reps in ("1", "60"))
+
+    assert often["dollars"] == pytest.approx(60 * once["dollars"])
+    assert often["minutes"] == round(once["dollars"] * 100)
+    code, output = race.lab("run", *NEW, "--reps", "60", "--max-cost", "1")
+    assert (code, node.count_nodes()) == (EXIT_USAGE, 0)
+    assert "--reps 60" in output
+
+
+def test_missing_runs_for_each_version_the_rounds_that_it_lacks(race, node):
+    race.lab("run", *NEW, "--reps", "2")
+
+    _, plan = race.lab("plan", *BOTH, "--reps", "3", "--missing")
+    assert "v1.37.1: steps (has 2 of 3 attempts that count)" in plan
+    assert "4 nodes" in plan
+    assert race.lab("run", *BOTH, "--reps", "3", "--missing")[0] == EXIT_OK
+    assert [attempt.cell.version for attempt in race.list_attempts()] == ["v1.34.12"] * 3 + ["v1.37.1"] * 3
+    assert race.plan(*BOTH, "--reps", "3", "--missing")["nodes"] == 0
+
+
+@pytest.mark.parametrize(
+    ("failures", "is_limited", "rounds"),
+    [(1, False, 2), (9, False, 3), (1, True, 1)],
+    ids=["replaced", "at most N", "within the cost"],
+)
+def test_missing_replaces_an_attempt_that_does_not_count(race, node, failures, is_limited, rounds):
+    race.outcomes = ["won", "won", *["does not count"] * failures]
+    race.lab("run", *NEW, "--reps", "2")
+    node.price = Decimal(1)
+    arguments = [*NEW, "--reps", "3", "--missing"]
+    limit = ["--max-cost", str(race.plan(*arguments)["dollars"])] if is_limited else []
+
+    _, output = race.lab("run", *arguments, *limit)
+
+    assert node.count_nodes() == 2 + rounds
+    assert ("On v1.37.1, steps has 2 of 3 attempts that count." in output) == (rounds != 2)
+
+
+def test_a_failed_node_costs_one_round_and_its_logs_are_kept(race, node, tmp_path):
+    race.outcomes = ["won", "node fails", "node fails"]
+
+    code, output = race.lab("run", *NEW, "--reps", "4")
+
+    assert (code, node.count_nodes(), len(race.list_attempts())) == (EXIT_NODE, 4, 2)
+    assert len(list(tmp_path.glob("cache/logs/*/*/error.txt"))) == 2
+    assert race.lab(*find_command(output))[0] == EXIT_OK
+    assert len(race.list_attempts()) == 4
+
+
+def test_no_round_follows_a_node_that_does_not_start_or_is_left_behind(race, node):
+    node.fails = NodeError("it does not boot")
+    assert (race.lab("run", *NEW, "--reps", "3")[0], node.count_nodes()) == (EXIT_NODE, 1)
+
+    node.fails = None
+    node.fails_on_removal = CleanupError("it is still there")
+    assert (race.lab("run", *NEW, "--reps", "3")[0], node.count_nodes()) == (EXIT_LEFT_BEHIND, 2)
+
+
+def test_ctrl_c_costs_one_droplet_and_the_printed_command_continues(race, account):
+    race.outcomes = ["won", "Ctrl-C"]
+
+    code, output = race.lab("run", *NEW, "--reps", "3")
+
+    assert (code, count_created(account), len(race.list_attempts())) == (EXIT_INTERRUPTED, 2, 1)
+    assert not any(account.resources.values())
+    assert race.lab(*find_command(output))[0] == EXIT_OK
+    assert (count_created(account), len(race.list_attempts())) == (4, 3)
+
+
+@pytest.mark.parametrize("flags", [[], ["--missing"]])
+def test_only_the_droplet_of_the_last_round_is_kept(race, account, monkeypatch, flags):
+    monkeypatch.setattr(keeping, "hand_over", lambda *_, **__: "")
+
+    code, output = race.lab("run", *NEW, "--reps", "2", "--keep", "always", *flags)
+
+    assert (code, count_created(account), len(account.resources["droplets"])) == (EXIT_OK, 2, 1)
+    assert output.count("is kept until you delete it") == 1
+    assert f"Delete it:    lab down {race.list_attempts()[-1].extra['node']}" in output
+
+
+@pytest.mark.parametrize(
+    ("arguments", "ending"),
+    [
+        ([*NEW, "--stages", "steps,cpu"], "--order alternate"),
+        (["--preset", "five", "--stages", "steps,cpu"], "--preset five"),
+        ([*NEW, "--stages", "steps,cpu", "--reps", "3"], "--reps 3"),
+        ([*NEW, "--reps", "2"], "--reps 2"),
+    ],
+)
+def test_a_github_job_repeats_the_steps_only_if_the_user_asked(race, node, capfd, arguments, ending):
+    assert main(["run", "--github", *arguments]) == EXIT_OK
+    [job] = yaml.safe_load(capfd.readouterr().out)["jobs"]["measure"]["strategy"]["matrix"]["cell"]
+    assert job.endswith(ending)
+
+
+def test_a_dask_worker_returns_each_round_on_its_own(race, node, monkeypatch):
+    tasks = []
+
+    def run_on_dask(address, plan, lab, on_failure):
+        before = node.count_nodes()
+        worker = ["run", *plan.list_arguments(plan.cells[0]), "--results", f"worker-{before}", "--counted-elsewhere"]
+        main(worker)
+        tasks.append(([stage.name for stage in plan.stages], node.count_nodes() - before))
+        for received in Store(Path(f"worker-{before}")).attempts():
+            lab.store.adopt(received, plan.run_id)
+        return EXIT_OK
+
+    monkeypatch.setattr(dask_workers, "run_on_dask", run_on_dask)
+
+    assert race.lab("run", *NEW, "--stages", "class,steps", "--reps", "2", "--dask", "unused")[0] == EXIT_OK
+    assert tasks == [(["class", "steps"], 1), (["steps"], 1)]
+
+
+@pytest.mark.parametrize(("flags", "advised"), [([], [])])
+def test_the_command_for_outdated_results_repeats_the_steps_as_before(race, node, experiment, flags, advised):
+    race.lab("run", *NEW, *flags)
+    (experiment.folder / "manifests/cases.toml").write_text(CASES.replace("echo won=1", "echo  won=1"))
+
+    command = find_command(race.lab("summary")[1])
+
+    assert [value for flag, value in pairwise(command) if flag == "--reps"] == advised
