@@ -257,10 +257,10 @@ def show_tree(
         differs = len(set(values)) > 1
         cells = []
         for tree, computed in zip(trees, computed_trees, strict=True):
-            text, expected = format_pair(file, tree.value(row.key), computed.value(row.key) if computed else None)
+            text, predicted = format_pair(file, tree.value(row.key), computed.value(row.key) if computed else None)
             cell = Text(printable(text), "yellow" if differs else "")
             if computed and contradicts(computed, tree, row.key):
-                cell.append(f" (`lab why`: {expected})", "red")
+                cell.append(f" (`lab why`: {predicted})", "red")
             cells.append(cell)
         if note is None:
             remark = Text("≠" if differs else "", "yellow")
