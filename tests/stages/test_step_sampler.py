@@ -5,7 +5,7 @@ import shutil
 import signal
 import sys
 from pathlib import Path
-from unittest.mock import MagicMock
+from unittest.mock import ANY, MagicMock
 
 import pytest
 
@@ -36,7 +36,7 @@ class Stopped(Exception):
 
 
 def test_the_counters_and_limits_are_copied_as_they_are(scripts, tree):
-    assert scripts.pod_memory.read_counters(tree(BURSTABLE, **FILES)) == COUNTERS
+    assert scripts.pod_memory.read_counters(tree(BURSTABLE, **FILES)) == COUNTERS | {"t": ANY}
 
 
 def test_a_cgroup_that_has_not_run_or_is_gone_has_no_sample(scripts, tree):
