@@ -24,6 +24,7 @@ from lab.core.blame import Blame
 from lab.core.formatting import MIB
 from lab.core.model import GATED_COMPONENTS, PRIMARY_COMPONENTS, Cell, Missing
 from lab.core.partial_text import UnknownValue
+from lab.core.samples import Bytes
 
 _MAX_READS = 6
 _PYTHON_ERRORS = (ArithmeticError, LookupError, RecursionError, TypeError, ValueError)
@@ -248,7 +249,8 @@ def _len(value: Any) -> int | Hidden:
 
 def _median(values: Any) -> float:
     terms = [operands.to_term(value) for value in operands.to_list(values)]
-    return float(statistics.median(terms))
+    median = float(statistics.median(terms))
+    return Bytes(median) if all(isinstance(term, Bytes) for term in terms) else median
 
 
 def _within(value: Any, low: Any, high: Any) -> bool:
@@ -263,9 +265,11 @@ def _percent(value: Any) -> str:
 
 
 def _mib(text: Any) -> float:
-    """Convert a quantity, or the content of a file such as ``memory.max``, to MiB; ``max`` is infinite."""
+    """Convert a quantity, a sample, or the content of a file such as ``memory.max``, to MiB; ``max`` is infinite."""
     hidden.require_known(text)
-    if not isinstance(text, str):
+    if isinstance(text, ViewRecord):
+        raise OperandError(f"mib() takes one value, and {text} has several; write mib(max(LIST)) or mib(LIST[-1])")
+    if not isinstance(text, str | Bytes):
         raise OperandError(f"mib() requires a string, got {abbreviate(text)}; divide a number of bytes by 1048576")
     return operands.to_numbers([text])[0] / MIB
 

@@ -10,6 +10,7 @@ from lab.claims.api_objects import ApiObject
 from lab.claims.hidden import HiddenList, HiddenText, Undecided
 from lab.claims.operands import OperandError
 from lab.core.blame import Blame
+from lab.core.formatting import count
 from lab.core.model import Extended, Missing
 from lab.core.partial_text import (
     UNKNOWN_KEYS,
@@ -21,6 +22,7 @@ from lab.core.partial_text import (
     UnknownValue,
 )
 from lab.core.reads import Keys, Read
+from lab.core.samples import SampleList
 from lab.parsers.cgroup_files import KeyedText
 
 
@@ -84,6 +86,8 @@ class ViewRecord:
             return FileText(value, ViewRecord((*self._keys, key), value.by_key, self._trace, label))
         if isinstance(value, ApiObject):
             return _ApiRecord((*self._keys, key), value, self._trace, label)
+        if isinstance(value, SampleList):
+            return _SampleRecord((*self._keys, key), value, self._trace, label)
         if isinstance(value, (Mapping, list, tuple)):
             return ViewRecord((*self._keys, key), value, self._trace, label)
         if not isinstance(value, (bool, int, float, str, Undecided)):
@@ -230,6 +234,33 @@ class _ApiRecord(ViewRecord):
     def __iter__(self) -> Iterator[Any]:
         # In a list of its keys, a mistyped one would be absent.
         raise OperandError(f"cannot list the keys of {self._path}; write 'KEY' in {self._path}")
+
+
+class _SampleRecord(ViewRecord):
+    """A :class:`SampleList` in the view. A verdict quotes the range of what it has read, and not each sample."""
+
+    __slots__ = ()
+
+    def __getitem__(self, key: Any) -> Any:
+        if not isinstance(key, slice):
+            return super().__getitem__(key)
+        bounds = (key.start, key.stop) if key.step is None else (key.start, key.stop, key.step)
+        path = f"{self._path}[{':'.join('' if bound is None else str(bound) for bound in bounds)}]"
+        if not (part := self._raw[key]):
+            self._record()
+            raise Missing(f"{path} is empty, because the step has only {count(len(self._raw), 'sample')}")
+        return _SampleRecord(self._keys, SampleList(part, self._raw.caveat), self._trace, path)
+
+    def __iter__(self) -> Iterator[Any]:
+        return iter(self.unwrap())
+
+    def __len__(self) -> int:
+        return len(self.unwrap())
+
+    def _to_plain(self) -> Any:
+        values = list(self._get_children().values())
+        self._trace.shown[self._path] = self._raw
+        return values
 
 
 def unwrap(value: Any) -> Any:

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable
 
-from lab.core.formatting import count, format_mib, format_number
+from lab.core.formatting import MIB, count, format_number
 
 type SampleValue = float | str | None
 """A number, ``max`` for the absence of a limit, or None if the kernel lacks the counter."""
@@ -41,7 +41,7 @@ class SampleList(list[SampleValue]):
 
 
 def format_sample(value: float | str) -> str:
-    """Return one sample for a reader, such as ``206 MiB``, ``0.498`` or ``max``."""
+    """Return one sample as the evidence for a verdict, such as ``205.89 MiB``, ``0.49813`` or ``max``."""
     if isinstance(value, str):
         return value
-    return format_mib(value) if isinstance(value, Bytes) else format_number(value)
+    return f"{format_number(value / MIB, digits=5)} MiB" if isinstance(value, Bytes) else format_number(value, digits=5)

@@ -17,6 +17,7 @@ _FORMULA = re.compile(r"(?!-[\d.]+$)\s*[=+@-]")
 def build_frame(grid: ResultGrid[Reading]) -> pd.DataFrame:
     """Return the values of all selected attempts. Missing values are empty, never zero.
 
+    If any value is a sample over time, the column ``time_s`` has its time.
     If there are several tables for a stage, the columns ``environment`` and ``inputs`` tell their rows apart.
     If any value predates an edit of its stage's inputs, the column ``outdated`` marks it.
     If any value came with the lab, the last column is ``reference``.
@@ -31,8 +32,10 @@ def build_frame(grid: ResultGrid[Reading]) -> pd.DataFrame:
                 "outdated": str(table.is_outdated).lower(),
                 "reference": str(group.is_reference).lower(),
             }
-            frames.append(list_values(table.attempts, _escape).assign(**origin))
+            frames.append(list_values(table.attempts, _escape, samples=True).assign(**origin))
     columns = list(COLUMNS)
+    if any(frame["time_s"].notna().any() for frame in frames):
+        columns.append("time_s")
     if _has_several_tables(grid):
         columns += ["environment", "inputs"]
     if any(table.is_outdated for group in grid.groups for table in group.tables.values()):

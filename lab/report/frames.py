@@ -12,8 +12,10 @@ from lab.stages.common.values.declarations import Value
 FIELDS = [field.name for field in fields(Value)]
 
 
-def list_values(attempts: Sequence[Reading], convert: Callable[[object], object] = lambda value: value) -> pd.DataFrame:
-    """Return a row per value: ``cell``, ``stage`` and the fields of :class:`Value`.
+def list_values(
+    attempts: Sequence[Reading], convert: Callable[[object], object] = lambda value: value, *, samples: bool = False
+) -> pd.DataFrame:
+    """Return a row per value: ``cell``, ``stage`` and the fields of :class:`Value`. ``samples`` adds those over time.
 
     The columns hold Python objects, so an integer never becomes a float and a missing value stays None.
     """
@@ -21,7 +23,11 @@ def list_values(attempts: Sequence[Reading], convert: Callable[[object], object]
     for attempt in attempts:
         if attempt.observation is None:
             continue
-        for value in by_name[attempt.stage].values(attempt.observation):
+        stage = by_name[attempt.stage]
+        values = stage.values(attempt.observation)
+        if samples and stage.sampling:
+            values += stage.sampling.list_values(attempt.observation)
+        for value in values:
             attributes = [getattr(value, name) for name in FIELDS]
             rows.append([convert(item) for item in (attempt.cell.name, attempt.stage, *attributes)])
     return pd.DataFrame(rows, columns=["cell", "stage", *FIELDS], dtype=object)

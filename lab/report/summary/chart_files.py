@@ -8,7 +8,9 @@ from lab.core.files import write_atomically
 from lab.core.model import sha256_json
 from lab.core.texts import read_if_possible
 from lab.report.analysis import OUTDATED_NOTE, Analysis
+from lab.report.summary.charted import has_chart_file, select_sampled
 from lab.report.summary.foreign_files import move_aside
+from lab.report.tables.pivot import list_claimed
 lazy from lab.report.summary.pictures import render_file
 
 _DARK_STYLE = "</metadata><style>@media (prefers-color-scheme: dark)"
@@ -23,12 +25,15 @@ def list_charted_stages(analysis: Analysis) -> list[str]:
 def update_charts(folder: Path, analysis: Analysis, warn: Callable[[str], None]) -> None:
     """Draw the charts that the summary shows, unless their files were drawn from the same attempts and texts."""
     for stage in list_charted_stages(analysis):
-        if not analysis.stages[stage].has_chart_file:
+        if not has_chart_file(analysis, stage):
             continue
         file = folder / f"{stage}.svg"
         comparison = analysis.group.tables[stage]
         attempts = [[attempt.place, attempt.started] for attempt in comparison.attempts]
         marks = [OUTDATED_NOTE] if comparison.is_outdated else []
+        if select_sampled(analysis, stage):
+            # The claims choose among many pods.
+            marks += sorted(list_claimed(analysis, stage).intersection(analysis.labels))
         digest = sha256_json([attempts, list(analysis.labels.items()), *marks])
         # As for summary.md, a new release alone must not change a file that users have committed.
         results = f"results {digest[:16]} -->"

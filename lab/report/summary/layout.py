@@ -29,6 +29,7 @@ from lab.report.summary.blocks import (
     TextTable,
 )
 from lab.report.summary.chart_files import list_charted_stages
+from lab.report.summary.charted import has_chart_file
 from lab.report.summary.effects import build_effects, split_cells
 from lab.report.summary.method import lay_out_method, lay_out_prediction
 from lab.report.summary.runs import describe_newest_run, describe_reference
@@ -220,7 +221,7 @@ def _lay_out_evidence(analysis: Analysis, answer: Answer, level: int, *, is_firs
         for caption, line in quote_rankings(comparison):
             yield from (Paragraph(caption, "soft caption"), Code("text", line))
         if name in list_charted_stages(analysis):
-            yield Chart(analysis, name, is_stored=is_first and analysis.stages[name].has_chart_file)
+            yield Chart(analysis, name, is_stored=is_first and has_chart_file(analysis, name))
         yield from _list([protect(note) for note in remarks.list_notes(analysis, comparison)], "soft")
         yield from _collapse("Details", _lay_out_grids(grids["details"] + ([pods[name]] if name in pods else [])))
         yield LinkedValues(analysis, name)

@@ -7,6 +7,7 @@ from lab.core.markdown import bullets, escape, escape_controls, paragraph, prote
 from lab.report.analysis import SIGNS, Analysis
 from lab.report.article.findings import FindingOutcome
 from lab.report.summary import blocks
+from lab.report.summary.charted import get_title
 from lab.report.summary.effects import ARTICLE_ROW, list_rows
 from lab.report.summary.layout import lay_out
 from lab.report.tables.grids import Grid, split
@@ -43,7 +44,7 @@ def _render_block(block: blocks.Block) -> str:
         case blocks.Effects():
             return _render_effects(block)
         case blocks.Chart(analysis, stage, is_stored):
-            return f"![{analysis.stages[stage].title}]({stage}.svg)" if is_stored else ""
+            return f"![{get_title(analysis, stage)}]({stage}.svg)" if is_stored else ""
         case blocks.LinkedValues():
             return ""
         case blocks.Collapsed(title, content):

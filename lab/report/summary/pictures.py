@@ -19,10 +19,12 @@ from lab.core.markdown import strip_markup
 from lab.core.texts import printable
 from lab.report.analysis import OUTDATED_NOTE, Analysis
 from lab.report.summary.blocks import Effects
+from lab.report.summary.charted import get_title, select_sampled
 from lab.report.summary.effects import build_effects, list_rows, split_cells
 from lab.report.tables.grids import PAGE, Grid, fit_grid, split
-from lab.report.tables.pivot import build_grids
+from lab.report.tables.pivot import build_grids, list_claimed
 from lab.report.versions import explain_gates, join_names, name_exactly
+from lab.results.reading import Reading
 from lab.results.tables import StageTable
 from lab.stages.common.values.tables import Entry, Tone
 
@@ -77,7 +79,6 @@ def draw(analysis: Analysis, subject: StageTable | Effects, width: int = WIDE, t
     """Draw a table of effects, or the chart of a stage. A stage without a chart gets its main tables."""
     figure = Figure(layout="constrained")
     FigureCanvasAgg(figure)
-    axes = figure.add_subplot()
     notes = [REFERENCE_NOTE] if analysis.group.is_reference else []
     is_outdated = isinstance(subject, StageTable) and subject.is_outdated
     if is_outdated:
@@ -89,15 +90,27 @@ def draw(analysis: Analysis, subject: StageTable | Effects, width: int = WIDE, t
         figure.suptitle(title, fontweight="bold")
     gates = explain_gates(analysis.group.cells)
     if isinstance(subject, Effects):
-        size = _draw_tables(axes, [_to_grid(subject)], gates)
+        size = _draw_tables(figure.add_subplot(), [_to_grid(subject)], gates)
+    elif sampled := select_sampled(analysis, subject.stage):
+        size = _draw_samples(figure, sampled, analysis, width)
     elif analysis.stages[subject.stage].chart:
-        size = _draw_chart(axes, subject, analysis, width)
+        size = _draw_chart(figure.add_subplot(), subject, analysis, width)
     else:
         versions = join_names([name_exactly(attempt.cell) for attempt in subject.attempts])
         grids = build_grids(analysis, subject.stage)["main"]
-        size = _draw_tables(axes, grids, [f"Measured on Kubernetes {versions}", *gates])
+        size = _draw_tables(figure.add_subplot(), grids, [f"Measured on Kubernetes {versions}", *gates])
     figure.set_size_inches(size[0], size[1] + NOTE_INCHES * len(notes))
     return figure
+
+
+def _draw_samples(figure: Figure, attempts: Sequence[Reading], analysis: Analysis, width: int) -> tuple[float, float]:
+    """Draw the values over time of some attempts, and return the size in inches."""
+    stage = analysis.stages[attempts[0].stage]
+    assert stage.sampling is not None
+    columns = [(f"Kubernetes {name_exactly(attempt.cell)}", attempt.observation) for attempt in attempts]
+    labels = {name: printable(text) for name, text in analysis.labels.items()}
+    figure.set_figwidth(width / 72)
+    return width / 72, stage.sampling.draw(figure, columns, labels, list_claimed(analysis, stage.name))
 
 
 def _draw_chart(axes: Axes, table: StageTable, analysis: Analysis, width: int) -> tuple[float, float]:
@@ -240,7 +253,7 @@ def render_file(analysis: Analysis, subject: StageTable | Effects, extension: st
     if isinstance(subject, Effects):
         name, title = "effects", f"{strip_markup(subject.title)} on each version"
     else:
-        name, title = subject.stage, analysis.stages[subject.stage].title
+        name, title = subject.stage, get_title(analysis, subject.stage)
     overrides = {"font.size": 13, "svg.hashsalt": name, "svg.fonttype": "path"}
     metadata = {"Date": None} if extension == "svg" else {"Software": None}
     buffer = io.BytesIO()

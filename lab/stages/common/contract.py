@@ -4,7 +4,7 @@ Only ``Stage.collect`` does I/O. It saves the raw output unparsed, so the lab ca
 CLAIM.md against an attempt, without a node.
 """
 
-from collections.abc import Callable, Mapping, Sequence, Set
+from collections.abc import Callable, Iterable, Mapping, Sequence, Set
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Literal
 
@@ -21,6 +21,7 @@ from lab.stages.common.values.tables import Columns, Labels, Table
 
 if TYPE_CHECKING:
     from matplotlib.axes import Axes
+    from matplotlib.figure import Figure
 
     from lab.stages.common.collecting.context import StageContext
 
@@ -64,6 +65,20 @@ class Disturbance[ObservationT = Any]:
 
     An example is much more CPU steal time for one pod than for another. A milder disturbance affects only the verdicts
     that it could have changed.
+    """
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Sampling[ObservationT = Any]:
+    """How reports show the values that a stage has recorded over time, such as a pod's memory in each second."""
+
+    is_present: Callable[[ObservationT], bool]
+    list_values: Callable[[ObservationT], Iterable[Value]]
+    """Returns a row of `lab export` for each sample. Tables and `lab diff` do not get these."""
+    draw: Callable[[Figure, Columns, Labels, Set[str]], float]
+    """Draws the chart that replaces ``Stage.chart``, and returns its height in inches.
+
+    The last argument has the identifiers that CLAIM.md uses, such as the names of pods.
     """
 
 
@@ -138,6 +153,8 @@ class Stage[ObservationT = Any](StagePods):
     """Draws the stage's chart. Without it, the picture shows the main tables."""
     has_chart_file: bool = True
     """Whether ``summary.md`` shows the chart, from a file beside it. The page and ``--plots`` always have it."""
+    sampling: Sampling[ObservationT] | None = None
+    """For a stage that can record values over time. ``summary.md`` always shows their chart."""
     format_upgrades: Callable[[ObservationT, Labels], str] = lambda observation, labels: ""
     """Returns a Markdown table of the pods before and after each upgrade of the node, if there was one."""
     explain_missing: Callable[[ObservationT], str] = lambda observation: ""
@@ -189,6 +206,10 @@ class Stage[ObservationT = Any](StagePods):
     def values(self, observation: ObservationT) -> list[Value]:
         """Return the measured values as a flat list, for tables, `lab export` and `lab diff`."""
         return self.record.list_values(observation)
+
+    def has_samples(self, observation: ObservationT | None) -> bool:
+        """Return whether an attempt has recorded values over time."""
+        return observation is not None and self.sampling is not None and self.sampling.is_present(observation)
 
     def stamp(
         self,

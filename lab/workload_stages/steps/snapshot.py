@@ -12,6 +12,7 @@ from lab.stages.kernel import save_extra_files
 from lab.workload_stages.steps.changes import CHANGES_FILE
 from lab.workload_stages.steps.components import list_restarts
 from lab.workload_stages.steps.pod_watch import PodWatch
+from lab.workload_stages.steps.samples.sampler import save_samples
 
 EVENTS = "/api/v1/namespaces/{namespace}/events"
 ALL_POD_EVENTS = "/api/v1/events?fieldSelector=involvedObject.kind%3DPod"
@@ -91,6 +92,7 @@ def save_snapshot(ctx: StageContext, number: int, step: Step, journal: Journal, 
     args = [f"{name}={pod.uid}" for name, pod in parse_lab_pods(pods).items()]
     cgroups = ctx.script("pod_cgroups.py", *args, repeatable=True)
     ctx.save(f"{number}-cgroups.jsonl", cgroups.stdout)
+    save_samples(ctx, number)
     inside.save(ctx, pods, f"{number}-")
     save_extra_files(ctx, "steps", f"{number}-files.txt")
     if ctx.experiment.node.real_images:

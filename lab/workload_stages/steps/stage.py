@@ -19,7 +19,7 @@ from lab.preparation.masks.masked_output import build_masker, mask_output
 from lab.preparation.masks.secrets import strip_step
 from lab.stages.common.collecting import inside
 from lab.stages.common.collecting.context import StageContext
-from lab.stages.common.contract import Options, Stage
+from lab.stages.common.contract import Options, Sampling, Stage
 from lab.stages.eviction.hog import give_up
 from lab.stages.kernel import list_extra_files
 from lab.workload_stages.steps import hog, pod_use
@@ -30,6 +30,8 @@ from lab.workload_stages.steps.components import list_restarts
 from lab.workload_stages.steps.observation import StepResults, parse
 from lab.workload_stages.steps.pod_watch import PodWatch, watch_pods
 from lab.workload_stages.steps.report import notes, tables
+from lab.workload_stages.steps.samples import chart as samples_chart
+from lab.workload_stages.steps.samples import export, sampler
 from lab.workload_stages.steps.settling import PodsStuck
 from lab.workload_stages.steps.snapshot import Journal, delete_events, manage_logs, save_snapshot, select_log_scripts
 from lab.workload_stages.steps.upgrade import format_upgrade_table
@@ -74,7 +76,7 @@ def _run_steps(ctx: StageContext) -> None:
     delete_events(ctx)
     manage_logs(ctx, "reset")
     journal = Journal(ctx.get_journal_cursor())
-    with watch_pods(ctx.kubectl) as watch:
+    with sampler.run_sampler(ctx), watch_pods(ctx.kubectl) as watch:
         for number, step in enumerate(steps, start=1):
             done = (number - 1) / len(steps)
             ctx.status(f"{number} of {len(steps)}, {step.name}", done)
@@ -145,7 +147,7 @@ def manifests(experiment: Experiment) -> dict[str, str]:
     named = [experiment.originals.get(name, name) for step in experiment.steps for name in step.list_cases()]
     texts = experiment.render_stage("steps", *_list_stamped_pods(experiment), *named, "namespace")
     steps = json.dumps(experiment.step_tables)
-    return {**texts, "steps": steps, **list_extra_files(experiment, "steps")}
+    return {**texts, "steps": steps, **list_extra_files(experiment, "steps"), **sampler.list_inputs(experiment)}
 
 
 def select_scripts(experiment: Experiment) -> tuple[str, ...]:
@@ -154,6 +156,7 @@ def select_scripts(experiment: Experiment) -> tuple[str, ...]:
         *inside.select_scripts(experiment, _list_stamped_pods(experiment)),
         *select_log_scripts(experiment),
         *hog.select_scripts(experiment),
+        *sampler.select_scripts(experiment),
     )
 
 
@@ -197,6 +200,7 @@ STAGE = Stage(
     notes=notes,
     chart=draw,
     has_chart_file=False,
+    sampling=Sampling(is_present=samples_chart.has_samples, list_values=export.iter_rows, draw=samples_chart.draw),
     explain_missing=StepResults.explain_unseen_pressure,
     is_final=lambda results: bool(results.explain_unseen_pressure()),
     format_upgrades=format_upgrade_table,

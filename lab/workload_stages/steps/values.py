@@ -34,7 +34,7 @@ from lab.workload_stages.pod_history import container_values
 from lab.workload_stages.pod_history.container_logs import ContainerLog
 from lab.workload_stages.pod_history.containers import sum_restarts
 from lab.workload_stages.pod_history.timeline import UNKNOWN_CONTAINER, Event, Kind
-from lab.workload_stages.steps.containers import Ending, StepContainer, read_gone_containers
+from lab.workload_stages.steps.containers import Ending, StepContainer, add_samples, read_gone_containers
 from lab.workload_stages.steps.hangs import check_hangs, view_hangs
 from lab.workload_stages.steps.observation import (
     CommandResult,
@@ -47,6 +47,7 @@ from lab.workload_stages.steps.observation import (
 )
 from lab.workload_stages.steps.pod_events import NAMES, PodEvents
 from lab.workload_stages.steps.pod_status import OUTDATED_PHASE, POD_STATUS, describe_type, view_status
+from lab.workload_stages.steps.samples.values import OF_CGROUP, OF_NODE, Sampled, declare_samples
 
 SHUTDOWN = Rule(is_sampled=True, noise=5.0)
 WATCH_GAP = UnknownPart(
@@ -171,6 +172,10 @@ def _convert_reason(reason: str | None) -> tuple[Scalar, str]:
     return reason or NONE, ""
 
 
+def _select_gone_containers(pod: GonePod) -> dict[str, StepContainer]:
+    return add_samples(read_gone_containers(pod.ending), pod.samples)
+
+
 def _describe_resources(keys: Keys) -> Each:
     return Each(None, "resource", keys.get("resource"))
 
@@ -248,6 +253,7 @@ EXIT = Include[StepContainer](
     Record([container_values.EXIT_CODE]), lambda container: container if container.termination else None
 )
 CONTAINER_LOGS = Include[StepContainer](LOGS, lambda container: container.logs)
+SAMPLES: Alias[Any] = declare_samples(OF_CGROUP, lambda owner: owner.samples)
 CONTAINER = Record[Any](
     [
         Include(pod_values.CONTAINER, lambda container: container.observed),
@@ -262,6 +268,7 @@ CONTAINER = Record[Any](
         replace(container_values.REASON, rule=NOT_COMPARED),
         replace(container_values.OOM_KILLS, rule=pod_values.COUNTER),
         replace(container_values.RUN_TIME, rule=SHUTDOWN),
+        SAMPLES,
     ],
     locate=CONTAINER_TITLE,
 )
@@ -269,7 +276,7 @@ CONTAINER = Record[Any](
 POD = Record[PodSnapshot](
     [
         Include(pod_values.POD_ITSELF, lambda pod: pod.observed),
-        Collection("containers", CONTAINER, lambda pod: pod.containers, "container"),
+        Collection("containers", CONTAINER, lambda pod: add_samples(pod.containers, pod.samples), "container"),
         Include(pod_values.VOLUMES, lambda pod: pod.observed),
         # That of the first container. A pod's only container has this row itself.
         Field(
@@ -305,6 +312,7 @@ POD = Record[PodSnapshot](
             why_unknown=_check_starvation,
         ),
         Include(EVENTS, lambda pod: pod.events),
+        SAMPLES,
         Alias(Field("qos", lambda pod: pod.listed.status.qos_class)),
         Alias(
             Field(
@@ -318,13 +326,13 @@ POD = Record[PodSnapshot](
     locate=locate_pod,
 )
 
-GONE_CONTAINER = Record[StepContainer]([EXIT], extras=[CONTAINER_LOGS], locate=CONTAINER_TITLE)
+GONE_CONTAINER = Record[StepContainer]([EXIT], extras=[CONTAINER_LOGS, SAMPLES], locate=CONTAINER_TITLE)
 GONE_POD = Record[GonePod](
     [
         Include(SHUTDOWN_TIME, lambda pod: pod.ending),
-        Collection("containers", GONE_CONTAINER, lambda pod: read_gone_containers(pod.ending), "container"),
+        Collection("containers", GONE_CONTAINER, _select_gone_containers, "container"),
     ],
-    extras=[Include(EVENTS, lambda pod: pod.events)],
+    extras=[Include(EVENTS, lambda pod: pod.events), SAMPLES],
     locate=locate_pod,
 )
 
@@ -401,6 +409,7 @@ STATE = Record[Snapshot](
             shape=lambda keys: PodNames(),
             rule=NOT_COMPARED,
         ),
+        declare_samples(OF_NODE, lambda state: Sampled(state.samples)),
     ],
 )
 

@@ -1,0 +1,21 @@
+"""Decide which stages have a chart, and which attempts it shows."""
+
+from lab.report.analysis import Analysis
+from lab.results.reading import Reading
+
+
+def select_sampled(analysis: Analysis, stage: str) -> list[Reading]:
+    """Return the shown attempts of a stage that have values over time, those with feature gate overrides last."""
+    attempts = analysis.group.tables[stage].attempts
+    sampled = [attempt for attempt in attempts if analysis.stages[stage].has_samples(attempt.observation)]
+    return sorted(sampled, key=lambda attempt: attempt.cell.changes)
+
+
+def has_chart_file(analysis: Analysis, stage: str) -> bool:
+    """Return whether ``summary.md`` shows the chart of a stage, from a file beside it."""
+    return analysis.stages[stage].has_chart_file or bool(select_sampled(analysis, stage))
+
+
+def get_title(analysis: Analysis, stage: str) -> str:
+    """Return the title of a stage's picture."""
+    return "Memory and CPU over time" if select_sampled(analysis, stage) else analysis.stages[stage].title

@@ -1,0 +1,253 @@
+"""Draw memory and CPU against time. Each version has its own time axis, because its node may have been busier."""
+
+import textwrap
+from collections.abc import Sequence, Set
+from dataclasses import dataclass
+from itertools import batched
+from typing import Any
+
+from lab.core.formatting import format_number
+from lab.core.texts import printable
+from lab.stages.common.values.tables import Columns, Labels
+from lab.workload_stages.pod_history.timeline import Event, Kind, Limit
+from lab.workload_stages.steps.observation import StepResults
+from lab.workload_stages.steps.report import find_origin
+from lab.workload_stages.steps.samples import series as lines
+from lab.workload_stages.steps.samples.parser import StepSamples
+from lab.workload_stages.steps.samples.series import Line, Series
+from lab.workload_stages.steps.samples.values import (
+    CORES,
+    CPU_LIMIT,
+    MEMORY_CURRENT,
+    MEMORY_MAX,
+    UNREPRESENTATIVE_CPU,
+    WORKING_SET,
+)
+
+COLOURS = 6
+"""Further series get panels of their own, so that no two lines of a panel share a colour."""
+NEUTRAL = "C6"
+MEMORY_INCHES = 2.0
+CPU_INCHES = 0.75
+AROUND_INCHES = 1.0
+"""The height of a version's title, its step names and its time axis."""
+LINE_INCHES = 0.24
+CHARACTER_INCHES = 0.085
+AXIS_INCHES = 0.9
+"""The width of the labels on the left."""
+MOST_NAME_LINES = 2
+LEAST_CORES = 0.1
+"""The CPU axis reaches at least this far, so that an idle pod looks idle."""
+USAGE: dict[str, Any] = {"lw": 2.2}
+WITH_CACHE: dict[str, Any] = {"lw": 1.4, "linestyle": ":"}
+MARKERS = {
+    Kind.OOM_KILL: "X",
+    Kind.PROBE_KILL: "P",
+    Kind.EVICTING: "v",
+    Kind.RESIZE_PENDING: "s",
+    Kind.RESIZE_FAILED: "D",
+    Kind.RESIZED: "o",
+}
+RESIZES = (Kind.RESIZE_PENDING, Kind.RESIZE_FAILED, Kind.RESIZED)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class _Panel:
+    """The two axes of one version, and what they show. Times are drawn as seconds since ``origin_s``."""
+
+    memory: Any
+    cpu: Any
+    origin_s: float
+    steps: Sequence[StepSamples]
+    events: Sequence[Event]
+
+    def plot(self, axes: Any, line: Line, **style: Any) -> None:
+        """Draw a line in one of the two axes."""
+        axes.plot([time_s - self.origin_s for time_s, _ in line], [value for _, value in line], **style)
+
+
+def has_samples(results: StepResults) -> bool:
+    """Return whether an attempt has anything to draw."""
+    return any(step.node for _, step in lines.list_sampled_steps(results))
+
+
+def draw(figure: Any, columns: Columns, labels: Labels, claimed: Set[str]) -> float:
+    """Draw a panel for each version, and return the height of the figure in inches."""
+    attempts = [results for _, results in columns]
+    pods, omission = lines.choose_pods(attempts, labels, claimed)
+    groups = list(batched(lines.list_series(attempts, pods, labels), COLOURS, strict=False)) or [()]
+    width = figure.get_figwidth()
+    characters = int(width / CHARACTER_INCHES)
+    legend_inches = [LINE_INCHES * (1 + _count_legend_rows(group, attempts, characters)) for group in groups]
+    heights = [inches + len(columns) * (MEMORY_INCHES + CPU_INCHES + AROUND_INCHES) for inches in legend_inches]
+    numbered = _list_numbered_steps(attempts, width)
+    caption = textwrap.wrap(printable(_write_caption(attempts, numbered, omission)), characters)
+    heights.append(LINE_INCHES * len(caption))
+    *parts, foot = figure.subfigures(len(heights), height_ratios=heights)
+    for part, group in zip(parts, groups, strict=True):
+        _draw_versions(part, columns, group, numbered)
+        _draw_legend(part, group, attempts, characters)
+    foot.text(0.01, 1, "\n".join(caption), va="top", size="small", color="#555555")
+    return sum(heights)
+
+
+def _draw_versions(figure: Any, columns: Columns, group: Sequence[Series], numbered: Set[str]) -> None:
+    grid = figure.subplots(2 * len(columns), height_ratios=[MEMORY_INCHES, CPU_INCHES] * len(columns))
+    for (version, results), (memory, cpu) in zip(columns, batched(grid, 2, strict=True), strict=True):
+        steps = [step for _, step in lines.list_sampled_steps(results)]
+        panel = _Panel(memory=memory, cpu=cpu, origin_s=find_origin(results), steps=steps, events=_list_events(results))
+        name_lines = _draw_steps(panel, results, numbered, figure.figure.get_figwidth())
+        memory.set_title(version, loc="left", weight="bold", size="medium", pad=8 + 13 * name_lines)
+        for position, series in enumerate(group):
+            _draw_series(panel, series, position)
+        period = (steps[0].start_s - panel.origin_s, steps[-1].end_s - panel.origin_s)
+        memory.set(ylabel="Memory (MiB)", xlim=period)
+        memory.tick_params(labelbottom=False)
+        cpu.set(ylabel="CPU (cores)", xlim=period)
+        cpu.xaxis.set_major_formatter(lambda seconds, _: f"{format_number(seconds)} s")
+    for same_kind, least in ((grid[::2], 1), (grid[1::2], LEAST_CORES)):
+        top = max(least, *(1.08 * axes.dataLim.ymax for axes in same_kind))
+        for axes in same_kind:
+            axes.set_ylim(-0.03 * top, top)
+            axes.yaxis.set_major_formatter(lambda value, _: format_number(value))
+            axes.yaxis.label.set_size("small")
+            axes.tick_params(labelsize="small")
+            axes.grid(axis="y", alpha=0.5)
+    figure.align_ylabels(grid)
+
+
+def _wrap_names(results: StepResults, width: float) -> dict[str, list[str] | None]:
+    """Return the lines of each step's name, or None for a name that does not fit above its step."""
+    steps = lines.list_sampled_steps(results)
+    total_s = max(1.0, steps[-1][1].end_s - steps[0][1].start_s)
+    names = {}
+    for step, samples in steps:
+        room = int((samples.end_s - samples.start_s) / total_s * (width - AXIS_INCHES) / CHARACTER_INCHES)
+        wrapped = textwrap.wrap(printable(step.name), max(1, room), break_long_words=False)
+        fits = len(wrapped) <= MOST_NAME_LINES and all(len(line) <= room for line in wrapped)
+        names[step.name] = wrapped if fits else None
+    return names
+
+
+def _list_numbered_steps(attempts: Sequence[StepResults], width: float) -> set[str]:
+    """Return the steps that have a number in place of their name, in every panel."""
+    return {name for results in attempts for name, wrapped in _wrap_names(results, width).items() if wrapped is None}
+
+
+def _draw_steps(panel: _Panel, results: StepResults, numbered: Set[str], width: float) -> int:
+    """Shade every second step and name each one. Return the lines of the tallest name."""
+    names = _wrap_names(results, width)
+    tallest = 1
+    for step, samples in lines.list_sampled_steps(results):
+        start_s, end_s = samples.start_s - panel.origin_s, samples.end_s - panel.origin_s
+        name = [str(step.number)] if step.name in numbered else names[step.name] or []
+        tallest = max(tallest, len(name))
+        above = panel.memory.get_xaxis_transform()
+        panel.memory.text((start_s + end_s) / 2, 1.02, "\n".join(name), transform=above, ha="center", size="small")
+        for axes in (panel.memory, panel.cpu):
+            axes.axvspan(start_s, end_s, color="C7", alpha=0.13 if step.number % 2 else 0.03, lw=0)
+    return tallest
+
+
+def _style_limit(position: int) -> dict[str, Any]:
+    """Give each series other gaps between its dashes, so that equal limits do not hide each other."""
+    return {"lw": 1.6, "linestyle": (0, (4, 3.5 + 1.3 * position)), "drawstyle": "steps-post"}
+
+
+def _draw_series(panel: _Panel, series: Series, position: int) -> None:
+    colour = f"C{position}"
+    _draw_cache(panel, series, colour)
+    events = [event for event in panel.events if _concerns(event, series)]
+    for axes, used, limited in ((panel.memory, WORKING_SET, MEMORY_MAX), (panel.cpu, CORES, CPU_LIMIT)):
+        usage = lines.trace(panel.steps, series.pod, series.container, used)
+        limit = lines.trace_limit(panel.steps, series, limited)
+        panel.plot(axes, usage, color=colour, **USAGE)
+        panel.plot(axes, limit, color=colour, **_style_limit(position))
+        for event in events:
+            if axes is panel.memory or (event.kind in RESIZES and lines.find_nearest(limit, 0) is not None):
+                panel.plot(axes, [_place_marker(event, usage, limit)], color=colour, **_style_marker(event.kind))
+
+
+def _place_marker(event: Event, usage: Line, limit: Line) -> tuple[float, float]:
+    """A resize lies on the limit. So does an OOM kill at a limit, whose peak usually falls between two samples."""
+    time_s = event.first_time_s or event.time_s or 0.0
+    level = None
+    if event.kind in RESIZES:
+        # The times of the API server's events are rounded down, and the next sample comes up to a second later.
+        level = lines.find_nearest(limit, time_s + 2)
+    elif event.limit in (Limit.CONTAINER, Limit.POD):
+        level = lines.find_nearest(limit, time_s)
+    return time_s, level or lines.find_nearest(usage, time_s) or 0.0
+
+
+def _draw_cache(panel: _Panel, series: Series, colour: str) -> None:
+    """Draw ``memory.current``, and shade the inactive page cache between it and the working set."""
+    upper, lower = (
+        lines.trace(panel.steps, series.pod, series.container, item) for item in (MEMORY_CURRENT, WORKING_SET)
+    )
+    panel.plot(panel.memory, upper, color=colour, **WITH_CACHE)
+    times = [time_s - panel.origin_s for time_s, _ in upper]
+    bounds = [[value for _, value in line] for line in (lower, upper)]
+    panel.memory.fill_between(times, *bounds, color=colour, alpha=0.13, lw=0)
+
+
+def _style_marker(kind: Kind) -> dict[str, Any]:
+    """A resize that has not happened is hollow."""
+    style = {"linestyle": "none", "marker": MARKERS[kind], "markersize": 8 if kind in RESIZES else 11, "zorder": 4}
+    is_hollow = kind in RESIZES and kind is not Kind.RESIZED
+    return style | ({"markerfacecolor": "none", "markeredgewidth": 1.8} if is_hollow else {})
+
+
+def _list_events(results: StepResults) -> list[Event]:
+    events = [event for step in results.steps.values() if step.snapshot for event in step.snapshot.events]
+    return [event for event in events if event.kind in MARKERS and event.time_s]
+
+
+def _concerns(event: Event, series: Series) -> bool:
+    """An event of a whole pod, such as an eviction, concerns each of its containers."""
+    return event.pod == series.pod and (series.stands_for_pod or event.container in ("", series.container))
+
+
+def _list_keys(group: Sequence[Series], attempts: Sequence[StepResults]) -> list[tuple[str, dict[str, Any]]]:
+    """Return the entries of the legend: the series, the kinds of lines and the marked events."""
+    keys = [(series.label, {"color": f"C{position}", "lw": 7}) for position, series in enumerate(group)]
+    neutral = [("working set, CPU usage", USAGE), ("memory.current", WITH_CACHE), ("limit", _style_limit(0))]
+    events = [event for results in attempts for event in _list_events(results)]
+    kinds = {event.kind for event in events if any(_concerns(event, series) for series in group)}
+    neutral += [(str(kind), _style_marker(kind)) for kind in MARKERS if kind in kinds]
+    return keys + [(label, {"color": NEUTRAL, **style}) for label, style in neutral]
+
+
+def _lay_out_legend(labels: Sequence[str], characters: int) -> tuple[list[str], int]:
+    """Return the wrapped labels, and the number of columns in which they fit. A key is 7 characters wide."""
+    wrapped = [textwrap.fill(label, min(40, characters - 7)) for label in labels]
+    longest = max(len(line) for label in wrapped for line in label.splitlines())
+    return wrapped, max(1, min(3, characters // (longest + 7)))
+
+
+def _count_legend_rows(group: Sequence[Series], attempts: Sequence[StepResults], characters: int) -> float:
+    labels, columns = _lay_out_legend([label for label, _ in _list_keys(group, attempts)], characters)
+    return sum(label.count("\n") + 1 for label in labels) / columns
+
+
+def _draw_legend(figure: Any, group: Sequence[Series], attempts: Sequence[StepResults], characters: int) -> None:
+    keys = _list_keys(group, attempts)
+    handles = [figure.axes[0].plot([], [], **style)[0] for _, style in keys]
+    labels, columns = _lay_out_legend([label for label, _ in keys], characters)
+    figure.legend(handles, labels, loc="outside upper left", ncols=columns, frameon=False, fontsize="small")
+
+
+def _write_caption(attempts: Sequence[StepResults], numbered: Set[str], omission: str) -> str:
+    steps = [pair for results in attempts for pair in lines.list_sampled_steps(results)]
+    names = dict.fromkeys(f"{step.number} {step.name}" for step, _ in steps if step.name in numbered)
+    sentences = [
+        "One sample a second; each version has its own time axis.",
+        "The shaded area between the working set and memory.current is inactive page cache.",
+        f"Steps: {', '.join(names)}." if names else "",
+        omission,
+    ]
+    if any(samples.is_user_mode for _, samples in steps):
+        sentences.append(f"CPU usage is {UNREPRESENTATIVE_CPU}.")
+    if any(samples.starvation for _, samples in steps):
+        sentences.append("CPU usage is left out where the node was starved.")
+    return " ".join(filter(None, sentences))

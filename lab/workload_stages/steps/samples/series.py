@@ -1,0 +1,113 @@
+"""Choose the pods and containers that the chart of samples shows, and compute the points of their lines."""
+
+import bisect
+import math
+from collections.abc import Iterator, Sequence, Set
+from dataclasses import dataclass
+
+from lab.core.formatting import MIB
+from lab.stages.common.values.tables import Labels, label_pods
+from lab.workload_stages.steps.observation import StepResult, StepResults
+from lab.workload_stages.steps.samples.parser import LONGEST_GAP_S, POD_ITSELF, CgroupSample, StepSamples
+from lab.workload_stages.steps.samples.values import WORKING_SET, Quantity
+
+MOST_PODS = 6
+SAME_ROUND_S = 0.5
+"""The samples of a pod and its containers are taken one after the other, within this time."""
+type Line = list[tuple[float, float]]
+"""Times and values. A value of NaN interrupts the line."""
+
+
+@dataclass(frozen=True, slots=True)
+class Series:
+    """A container, or a pod's own cgroup. The only container of a pod ``stands_for_pod``."""
+
+    pod: str
+    container: str
+    label: str
+    stands_for_pod: bool = False
+
+
+def list_sampled_steps(results: StepResults) -> list[tuple[StepResult, StepSamples]]:
+    """Return the steps that have samples, including one that timed out."""
+    return [(step, step.snapshot.samples) for step in results.steps.values() if step.snapshot and step.snapshot.samples]
+
+
+def choose_pods(attempts: Sequence[StepResults], labels: Labels, claimed: Set[str]) -> tuple[list[str], str]:
+    """Return the pods to show, and a sentence about those that are left out."""
+    peaks: dict[str, int] = {}
+    for (pod, _), samples in _iter_cgroups(attempts):
+        peaks[pod] = max(peaks.get(pod, 0), *(sample.working_set or 0 for sample in samples))
+    pods = [pod for pod, _ in label_pods(peaks, labels)]
+    chosen, reason = claimed, "that the claims name"
+    if claimed.isdisjoint(pods):
+        chosen, reason = set(sorted(pods, key=lambda pod: -peaks[pod])[:MOST_PODS]), "with the largest working sets"
+    shown = [pod for pod in pods if pod in chosen]
+    if len(pods) <= MOST_PODS or shown == pods:
+        return pods, ""
+    return shown, f"Of {len(pods)} pods, the chart shows the {len(shown)} {reason}."
+
+
+def list_series(attempts: Sequence[StepResults], pods: Sequence[str], labels: Labels) -> list[Series]:
+    """Return a series for each container. A pod with several has its own too, if it has pod-level resources."""
+    cgroups = dict.fromkeys(key for key, _ in _iter_cgroups(attempts))
+    snapshots = [step.snapshot for results in attempts for step in results.steps.values() if step.snapshot]
+    pod_level = {name for state in snapshots for name, pod in state.pods.items() if pod.listed.spec.get("resources")}
+    series = []
+    for pod in pods:
+        label = labels.get(pod, pod)
+        containers = sorted(container for name, container in cgroups if name == pod and container != POD_ITSELF)
+        if len(containers) <= 1:
+            series.append(Series(pod, next(iter(containers), POD_ITSELF), label, stands_for_pod=True))
+            continue
+        if pod in pod_level:
+            series.append(Series(pod, POD_ITSELF, f"{label}: whole pod"))
+        series += [Series(pod, container, f"{label}: {container}") for container in containers]
+    return series
+
+
+def _iter_cgroups(attempts: Sequence[StepResults]) -> Iterator[tuple[tuple[str, str], Sequence[CgroupSample]]]:
+    for results in attempts:
+        for _, step in list_sampled_steps(results):
+            yield from step.cgroups.items()
+
+
+def trace(steps: Sequence[StepSamples], pod: str, container: str, quantity: Quantity) -> Line:
+    """Return a quantity over time, with memory in MiB. The line breaks at a restart, at a gap and without a limit."""
+    line: Line = []
+    previous = None
+    for step in steps:
+        is_withheld = quantity.check_starvation(step, pod) is not None
+        for sample, value in quantity.select(step.cgroups.get((pod, container), ())):
+            if previous and (previous.instance != sample.instance or sample.time_s - previous.time_s > LONGEST_GAP_S):
+                line.append((previous.time_s, math.nan))
+            previous = sample
+            if is_withheld or not isinstance(value, int | float):
+                line.append((sample.time_s, math.nan))
+            else:
+                line.append((sample.time_s, value / MIB if quantity.unit == WORKING_SET.unit else value))
+    return line
+
+
+def trace_limit(steps: Sequence[StepSamples], series: Series, quantity: Quantity) -> Line:
+    """Return the limit over time. A pod's only container is bound by the lower of its own limit and the pod's.
+
+    The pod's cgroup outlasts its container, so that line continues while the container waits for a restart.
+    """
+    own = trace(steps, series.pod, series.container, quantity)
+    of_pod = trace(steps, series.pod, POD_ITSELF, quantity)
+    if not series.stands_for_pod or not of_pod:
+        return own
+    known = [point for point in own if not math.isnan(point[1])]
+    line = []
+    for time_s, limit in of_pod:
+        position = bisect.bisect_left(known, (time_s,))
+        limits = [value for own_s, value in known[position : position + 1] if own_s - time_s < SAME_ROUND_S]
+        line.append((time_s, min([*limits, limit])))
+    return line
+
+
+def find_nearest(line: Line, time_s: float) -> float | None:
+    """Return the value of a line that is closest to a time, or None if the line is empty."""
+    known = [(abs(point_s - time_s), value) for point_s, value in line if not math.isnan(value)]
+    return min(known)[1] if known else None

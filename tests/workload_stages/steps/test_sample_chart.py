@@ -1,0 +1,87 @@
+"""The lines and pods of the chart of samples."""
+
+import math
+
+import pytest
+from matplotlib.figure import Figure
+
+from lab.core.formatting import MIB
+from lab.parsers.pods import parse_lab_pods
+from lab.parsers.starvation import Waits
+from lab.workload_stages.steps.samples import chart, series
+from lab.workload_stages.steps.samples.parser import SampleReader
+from lab.workload_stages.steps.samples.values import MEMORY_MAX, WORKING_SET
+from lab.workload_stages.steps.stage import STAGE
+from tests.helpers.raw import read_raw
+from tests.helpers.samples import format_samples, sample_cgroup
+
+RAW = read_raw("tests/data/captures/timeline")
+RESULTS = STAGE.parse(RAW)
+
+
+def read_step(rounds):
+    return SampleReader(Waits(), is_user_mode=False).read("f", format_samples(rounds), {"u": "web"}, 0)
+
+
+def list_levels(line):
+    return [None if math.isnan(value) else value for _, value in line]
+
+
+def sample_all_steps():
+    """Return the capture with a sample of each listed pod at the end of each step."""
+    raw = dict(RAW)
+    for step in RESULTS.steps.values():
+        pods = parse_lab_pods(RAW[f"{step.number}-pods.json"]).values()
+        cgroups = [sample_cgroup(pod.uid, "app", current=MIB, limit=64 * MIB) for pod in pods]
+        raw[f"{step.number}-samples.jsonl"] = format_samples({step.snapshot.time_s: cgroups})
+    return STAGE.parse(raw)
+
+
+def test_a_line_breaks_at_a_restart_and_at_a_gap():
+    instances = {0: "a", 1: "a", 2: "b", 9: "b"}
+    step = read_step({at: [sample_cgroup("u", "app", instance=name, current=MIB)] for at, name in instances.items()})
+    assert list_levels(series.trace([step], "web", "app", WORKING_SET)) == [1, 1, None, 1, None, 1]
+
+
+def test_the_only_container_of_a_pod_has_the_lower_of_both_limits():
+    limits = [("max", "max"), (64 * MIB, "max"), ("max", 32 * MIB), (64 * MIB, 16 * MIB)]
+    rounds = {
+        at: [sample_cgroup("u", limit=of_pod), sample_cgroup("u", "app", limit=own)]
+        for at, (of_pod, own) in enumerate(limits)
+    }
+    only = series.Series("web", "app", "web", stands_for_pod=True)
+    assert list_levels(series.trace_limit([read_step(rounds)], only, MEMORY_MAX)) == [None, 64, 32, 16]
+
+
+@pytest.mark.parametrize(
+    ("count", "claimed", "shown", "sentence"),
+    [
+        (6, {"p1"}, "012345", ""),
+        (8, {"p1", "p3", "restarts"}, "13", "Of 8 pods, the chart shows the 2 that the claims name."),
+        (8, {"restarts"}, "234567", "Of 8 pods, the chart shows the 6 with the largest working sets."),
+        (7, {f"p{number}" for number in range(7)}, "0123456", ""),
+    ],
+)
+def test_beyond_six_pods_the_claims_choose(monkeypatch, count, claimed, shown, sentence):
+    names = {str(number): f"p{number}" for number in range(count)}
+    text = format_samples({0: [sample_cgroup(uid, current=int(uid)) for uid in names]})
+    step = SampleReader(Waits(), is_user_mode=False).read("f", text, names, 0)
+    monkeypatch.setattr(series, "list_sampled_steps", lambda results: [(None, step)])
+
+    assert series.choose_pods([RESULTS], {}, claimed) == ([f"p{number}" for number in shown], sentence)
+
+
+def test_each_version_has_its_own_time_axis_with_named_steps_and_marked_events():
+    results = sample_all_steps()
+    figure = Figure(figsize=(12, 8))
+
+    chart.draw(figure, [("v1.36.5", results), ("v1.37.1", results)], {}, set())
+
+    first, _, second, _ = figure.axes
+    assert [axes.get_title("left") for axes in (first, second)] == ["v1.36.5", "v1.37.1"]
+    assert not first.get_shared_x_axes().joined(first, second)
+    assert {line.get_marker() for line in first.lines} == {"None", "s", "v"}
+    caption = figure.subfigs[-1].texts[0].get_text().replace("\n", " ")
+    for step, label in zip(results.steps.values(), first.texts, strict=True):
+        assert label.get_text().replace("\n", " ") == step.name or f"{label.get_text()} {step.name}" in caption
+    assert (chart.has_samples(results), chart.has_samples(RESULTS)) == (True, False)
