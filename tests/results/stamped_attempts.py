@@ -37,7 +37,7 @@ def make_lab(tmp_path):
 
     def make(cases=WEB, *, scripts=(), facts=LOCAL, digest="sha256:1"):
         def fetch(sources):
-            return [SimpleNamespace(reference=reference, digest=digest) for reference in sources]
+            return [SimpleNamespace(reference=reference, digest=digest, archive=None) for reference in sources]
 
         (tmp_path / "manifests/cases.toml").write_text(cases)
         return Lab(

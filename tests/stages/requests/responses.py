@@ -82,6 +82,11 @@ def get_pod(cluster, stdin, name):
     return cluster.pods[name]
 
 
+@responds_to(r"kubectl get namespace (\S+) --ignore-not-found -o json")
+def get_namespace(cluster, stdin, name):
+    return {"metadata": {"name": name}}
+
+
 @responds_to(r"kubectl get node \S+ -o json")
 def get_node(cluster, stdin):
     return cluster.describe_node()
