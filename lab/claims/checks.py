@@ -32,7 +32,8 @@ class Evidence:
     observation: Any
     view: Mapping[str, Any] | None
     cause: str
-    stand_ins: StandIns | None
+    stand_ins: Sequence[StandIns]
+    """Those of the attempt, and those of today's files if an edit has left the attempt current."""
     later_claims: Container[str]
     claimed_stages: Collection[str]
 
@@ -145,6 +146,7 @@ def _check_disturbance(claim: Claim, walk: Walk, judgement: Judgement, evidence:
 
 def _check_stand_ins(claim: Claim, walk: Walk, judgement: Judgement, evidence: Evidence) -> list[Doubt]:
     """A value that depends on a change by the lab, such as a replaced image, says nothing about a cluster."""
-    if evidence.stand_ins is None:
-        return []
-    return find_stand_in_doubts(judgement, claim, walk.reads, evidence.stand_ins, evidence.claimed_stages)
+    for stand_ins in evidence.stand_ins:
+        if doubts := find_stand_in_doubts(judgement, claim, walk.reads, stand_ins, evidence.claimed_stages):
+            return doubts
+    return []

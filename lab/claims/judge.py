@@ -57,6 +57,7 @@ def judge(
     claims: Sequence[Claim],
     later: Container[str] = (),
     find_written: Callable[[], Written] = Written,
+    plan_edited: Callable[[StandIns], list[StandIns]] = lambda stand_ins: [],
 ) -> Judged:
     """Parse and judge the raw output of an attempt. ``later`` has the claims that were written after it.
 
@@ -78,6 +79,7 @@ def judge(
         cause = stage.explain_missing(observation)
     of_stage = [claim for claim in claims if claim.stage == stage.name]
     stand_ins = read_stand_ins(stage, raw, observation, find_written()) if of_stage and view is not None else None
+    all_stand_ins = [stand_ins, *plan_edited(stand_ins)] if stand_ins else []
     evidence = Evidence(
         stage=stage,
         cell=cell,
@@ -85,7 +87,7 @@ def judge(
         observation=observation,
         view=view,
         cause=cause,
-        stand_ins=stand_ins,
+        stand_ins=all_stand_ins,
         later_claims=later,
         claimed_stages={claim.stage for claim in claims},
     )
@@ -99,7 +101,8 @@ def judge(
         decided_effects=frozenset(
             claim.id
             for claim in of_stage
-            if view and stand_ins and stand_ins.find_doubts(language.list_effect_reads(claim, cell, view))
+            for candidate in all_stand_ins
+            if view and candidate.find_doubts(language.list_effect_reads(claim, cell, view))
         ),
     )
 
