@@ -57,7 +57,7 @@ class Flags:
         list[str] | None,
         typer.Option(
             "--gate",
-            help="NAME=false, for every version and leg. It reaches every component that knows it, unless you "
+            help="NAME=false, for every version and leg. It applies to all components that know it, unless you "
             "append @apiserver, @kubelet, @scheduler or @controller-manager.",
             rich_help_panel=MEASURE,
         ),
