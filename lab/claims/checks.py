@@ -44,7 +44,6 @@ class Evidence:
 
     @cached_property
     def measured_pods(self) -> Collection[str] | None:
-        """The names of the attempt's pods, if the stage records them."""
         return self.stage.use.read_pods(self.raw, self.view or {})
 
     @cached_property
@@ -90,7 +89,6 @@ def judge_claim(claim: Claim, evidence: Evidence) -> Judgement:
 
 
 def add_warning(judgement: Judgement, warning: str) -> Judgement:
-    """Return a verdict with a further warning, if that is not empty."""
     if not warning:
         return judgement
     warnings = "; ".join(filter(None, [warning, judgement.warning]))

@@ -38,7 +38,6 @@ class RunEnding:
     failures: Sequence[CellFailure] = ()
 
     def describe_progress(self) -> list[str]:
-        """Return lines about what is stored and what is not."""
         stored = {(attempt.cell, attempt.stage) for attempt in self._list_measured()}
         in_order = [place for place in list_unmeasured([], self.plan) if place in stored]
         lines = describe_stages("Stored for", in_order) or ["Nothing was measured."]
@@ -49,7 +48,6 @@ class RunEnding:
         return [attempt for attempt in attempts if attempt.run_id == self.plan.run_id]
 
     def describe_failed_stages(self) -> list[str]:
-        """Return the causes of the failed stages, for an ending without a table."""
         failed = [reading for reading in self.readings if reading.problem]
         by_cause = group_pairs(((reading.stage, reading.problem), reading.cell.label) for reading in failed)
         return [
@@ -130,7 +128,6 @@ class RunEnding:
 
 
 def list_unmeasured(attempts: Sequence[Attempt], plan: Plan) -> list[tuple[Cell, str]]:
-    """Return the cells and stages of a plan that have none of these attempts."""
     stored = {(attempt.cell, attempt.stage) for attempt in attempts}
     planned = [(cell, stage.name) for cell in plan.cells for stage in plan.stages]
     return [place for place in planned if place not in stored]

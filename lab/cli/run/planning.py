@@ -152,7 +152,6 @@ def describe_rental(cost: Estimate, nodes: NodeFlags) -> list[str]:
 
 
 def describe_cost(lab: Lab, cost: Estimate) -> str:
-    """Return the number of nodes, the duration and the cost."""
     price = f", about ${cost.dollars:.2f}" if cost.hourly_price else ""
     return f"{count(cost.nodes, 'node')} ({lab.provider.name}), roughly {cost.minutes} min{price}"
 
