@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from enum import StrEnum
 from typing import NamedTuple
 
-from lab.manifest.workloads import Object, get_mapping, list_containers, list_mappings
+from lab.manifest.workloads import Object, get_mapping, get_name, list_containers, list_mappings
 from lab.rules.messages import LOW_ON_RESOURCE
 from lab.rules.statuses import (
     LOST,
@@ -118,7 +118,7 @@ def _read_disruption(pod: Object, status: Object) -> Incident | None:
     is_eviction = reason in _EVICTIONS or shortage is not None
     return Incident(
         kind=IncidentKind.EVICTION if is_eviction else IncidentKind.DISRUPTION,
-        pod=_get_name(pod),
+        pod=get_name(pod),
         time=_get_text(condition, "lastTransitionTime"),
         reason=reason,
         message=message,
@@ -131,7 +131,7 @@ def _read_scheduling(pod: Object, status: Object) -> Iterator[Incident]:
     if condition.get("status") in ("False", False):
         reason = _get_text(condition, "reason") or "not scheduled"
         message = shorten_scheduler_message(_get_text(condition, "message") or "")
-        yield Incident(kind=IncidentKind.PENDING, pod=_get_name(pod), reason=reason, message=message)
+        yield Incident(kind=IncidentKind.PENDING, pod=get_name(pod), reason=reason, message=message)
 
 
 def _read_unready_containers(pod: Object, status: Object) -> Iterator[Incident]:
@@ -151,7 +151,7 @@ def _read_unready_containers(pod: Object, status: Object) -> Iterator[Incident]:
         elif initialized.get("status") in ("False", False):
             detail = _get_text(initialized, "message") or "its status says no more"
             message = f"It is still running, and the pod is not initialized: {detail}"
-        yield Incident(kind=IncidentKind.NOT_READY, pod=_get_name(pod), container=name, message=message)
+        yield Incident(kind=IncidentKind.NOT_READY, pod=get_name(pod), container=name, message=message)
 
 
 def _read_ready_condition(pod: Object, status: Object) -> Iterator[Incident]:
@@ -161,7 +161,7 @@ def _read_ready_condition(pod: Object, status: Object) -> Iterator[Incident]:
     if ready.get("status") in ("False", False, "Unknown") or (exists and status.get("phase") == "Pending"):
         reason = _get_text(ready, "reason") or ""
         message = _get_text(ready, "message") or f"The pod is {status.get('phase')}, and its status says no more."
-        yield Incident(kind=IncidentKind.NOT_READY, pod=_get_name(pod), reason=reason, message=message)
+        yield Incident(kind=IncidentKind.NOT_READY, pod=get_name(pod), reason=reason, message=message)
 
 
 def _read_start_failure(pod: Object, entry: Object) -> Iterator[Incident]:
@@ -172,7 +172,7 @@ def _read_start_failure(pod: Object, entry: Object) -> Iterator[Incident]:
     if cannot_start(reason) and not has_start_error:
         yield Incident(
             kind=IncidentKind.START_FAILURE,
-            pod=_get_name(pod),
+            pod=get_name(pod),
             container=str(entry.get("name")),
             reason=reason,
             message=_get_text(waiting, "message") or "",
@@ -199,7 +199,7 @@ def _read_container(pod: Object, entry: Object, disruption: Incident | None) -> 
     waiting = get_mapping(get_mapping(entry, "state"), "waiting")
     return Incident(
         kind=kind,
-        pod=_get_name(pod),
+        pod=get_name(pod),
         container=name,
         time=_get_text(end, "finishedAt"),
         restarts=restarts,
@@ -264,10 +264,6 @@ def _get_condition(status: Object, name: str) -> Object:
 
 def _get_end(entry: Object, state: str) -> Object:
     return get_mapping(get_mapping(entry, state), "terminated")
-
-
-def _get_name(pod: Object) -> str:
-    return str(get_mapping(pod, "metadata").get("name"))
 
 
 def _get_text(owner: Object, key: str) -> str | None:
