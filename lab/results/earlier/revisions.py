@@ -10,6 +10,7 @@ from lab.experiment.model import Experiment
 from lab.experiment.templates import TEMPLATES
 from lab.results import recorded
 from lab.results.store import ARCHIVES, FROZEN_REVISION, REVISION, SOURCES, Attempt
+from lab.stages.common.admissions.placement import PLACES_KEY
 from lab.stages.common.admissions.records import ADMISSION_PREFIX
 
 _ARTICLE_STAGES = ("class", "kernel", "quota", "cpu", "eviction", "eviction-priority")
@@ -67,6 +68,18 @@ def list_unwritten_keys(attempt: Attempt) -> frozenset[str]:
         # In formats 1 and 2, the stages used fewer built-in cases.
         keys.update(f"manifest/{name}" for name in HELPERS)
     return frozenset(keys.difference(attempt.stamp.inputs))
+
+
+def list_unprovable_keys(attempt: Attempt, experiment: Experiment) -> frozenset[str]:
+    """Return the keys that release 0.22 added to stamps, if an attempt has no hash of ``manifests/`` to judge them by.
+
+    They are those of the namespaces, and of the templates that only a step names.
+    """
+    if SOURCES in attempt.extra:
+        return frozenset()
+    steps = experiment.steps if attempt.stage == "steps" else ()
+    names = {name for step in steps for name in step.list_cases() if name not in experiment.pods}
+    return frozenset({PLACES_KEY, *(f"manifest/{name}" for name in names)} - attempt.stamp.inputs.keys())
 
 
 def list_adapted_pods(attempt: Attempt, experiment: Experiment) -> list[str]:

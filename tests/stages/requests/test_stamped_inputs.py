@@ -43,6 +43,7 @@ INPUTS = {
 }
 REMARKS = {"claim": ["one", "two"], "label": ["one", "two"], "comment": ["one", "two"]}
 CHOICES = INPUTS | REMARKS
+EDITS = [(key, value) for key, values in CHOICES.items() for value in values]
 STAGES = ["class", "kernel", "quota", "dry-run", "cpu", "eviction", "eviction-priority", "steps", "watch"]
 
 
@@ -156,7 +157,7 @@ def test_an_edit_that_the_cluster_notices_outdates_the_attempt(tmp_path, name, s
     assert list_changes(attempt, experiment) == ()
 
     noticed = set()
-    for number, (key, value) in enumerate((key, value) for key in CHOICES for value in CHOICES[key]):
+    for number, (key, value) in enumerate(EDITS):
         if value == before[key]:
             continue
         after = before | {key: value}
