@@ -23,6 +23,7 @@ from lab.results.store import Store
 from lab.runner.failures import CellFailure, OnFailure
 from lab.runner.lab import Lab
 from lab.runner.plan import Plan
+from lab.runner.rounds import iter_rounds
 
 FAILURE_FILE = "_LAB_WORKER_FAILURE_FILE"
 """The name of an environment variable that holds a path. `lab run` writes the cause of a failure to that path.
@@ -50,13 +51,16 @@ def run_on_dask(address: str, plan: Plan, lab: Lab, on_failure: OnFailure) -> in
     except (OSError, ValueError) as error:
         raise NodeError(f"--dask {address}: cannot connect to the scheduler: {error}") from error
     with cluster as client:
-        cells_by_task = {}
-        for cell in plan.cells:
-            args = plan.list_arguments(cell)
-            task = client.submit(measure_on_worker, experiment, args, plan.run_id, pure=False, retries=1)
-            cells_by_task[task] = cell
-        for task in as_completed(cells_by_task):  # type: ignore[no-untyped-call]
-            codes.append(_receive_results(task, cells_by_task[task], plan, lab, on_failure))
+        for current in iter_rounds(plan, lab):
+            cells_by_task = {}
+            for cell in current.cells:
+                args = current.list_arguments(cell)
+                task = client.submit(measure_on_worker, experiment, args, plan.run_id, pure=False, retries=1)
+                cells_by_task[task] = cell
+            for task in as_completed(cells_by_task):  # type: ignore[no-untyped-call]
+                codes.append(_receive_results(task, cells_by_task[task], plan, lab, on_failure))
+            if CleanupError.exit_code in codes:
+                break
     return combine_exit_codes(codes)
 
 

@@ -5,12 +5,10 @@ from dataclasses import asdict, dataclass
 from decimal import Decimal
 from pathlib import Path
 
-from lab.core.formatting import group_pairs
 from lab.core.model import Cell, UsageError, sha256_json
 from lab.kubernetes import distro
 from lab.runner.lab import Lab
 from lab.runner.plan import Plan
-from lab.runner.rounds import list_later_rounds
 from lab.runner.schedule import split_into_batches
 
 LOCAL_PHASES = {"boot": 0.0, "install": 15.0}
@@ -46,9 +44,15 @@ def estimate_cost(plan: Plan, lab: Lab) -> Estimate:
 
 
 def _group_rounds(plan: Plan) -> list[tuple[Plan, int]]:
-    """Return the plan and its later rounds, each with the number of rounds that take as long."""
-    by_cells = group_pairs((later.cells, later) for later in list_later_rounds(plan))
-    return [(plan, 1), *((equal[0], len(equal)) for equal in by_cells.values())]
+    """Return the plan, and its later rounds if every attempt counts, each with the number of equal rounds."""
+    rounds = [(plan, 1)]
+    done = plan.rounds.number
+    for last in sorted(set(map(plan.count_rounds, plan.cells))):
+        if last > done:
+            cells = [cell for cell in plan.cells if plan.count_rounds(cell) >= last]
+            rounds.append((plan.build_round(last, cells), last - done))
+            done = last
+    return rounds
 
 
 def estimate_rent(plan: Plan, lab: Lab) -> Decimal:

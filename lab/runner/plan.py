@@ -2,8 +2,8 @@
 
 import secrets
 import time
-from collections.abc import Mapping
-from dataclasses import dataclass, field
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from lab.core.model import Cell
@@ -65,6 +65,11 @@ class Plan:
             return 0
         counted = self.rounds.counted or {}
         return min(self.rounds.wanted - counted.get(cell, 0), self.rounds.limit)
+
+    def build_round(self, number: int, cells: Iterable[Cell]) -> Plan:
+        """Return the plan of a further round on these versions."""
+        stages = tuple(stage for stage in self.stages if stage.name in self.rounds.stages)
+        return replace(self, cells=tuple(cells), stages=stages, rounds=replace(self.rounds, number=number))
 
     def list_arguments(self, cell: Cell) -> list[str]:
         """Return the `lab run` arguments that measure only ``cell``, for example on a Dask worker or in a CI job.

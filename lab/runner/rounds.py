@@ -5,12 +5,14 @@ With ``--missing``, a version that already has two attempts that count needs one
 its attempt does not count and another round follows.
 """
 
-from collections.abc import Iterable, Sequence
+import math
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
 from lab.core.model import Cell
 from lab.results.identity.stored import identify
 from lab.results.standing import Standing
+from lab.runner.estimate import estimate_cost, estimate_rent
 from lab.runner.lab import Lab
 from lab.runner.plan import STEPS, Plan
 from lab.stages import by_name
@@ -37,19 +39,26 @@ def credit_attempts(plan: Plan, standings: Sequence[Standing]) -> Plan:
     return replace(plan, rounds=replace(plan.rounds, counted=counted))
 
 
-def list_later_rounds(plan: Plan) -> list[Plan]:
-    """Return the plans of the rounds that follow this one if every attempt counts."""
-    last = max(map(plan.count_rounds, plan.cells), default=0)
-    return [
-        _build_round(plan, number, (cell for cell in plan.cells if plan.count_rounds(cell) >= number))
-        for number in range(plan.rounds.number + 1, last + 1)
-    ]
+def iter_rounds(plan: Plan, lab: Lab) -> Iterator[Plan]:
+    """Yield the plan of each round, once the caller has run the previous one.
 
-
-def plan_next_round(plan: Plan, lab: Lab) -> Plan:
-    """Return the plan of the round after one that has ended. It has no cells if that was the last."""
-    cells = (cell for cell in plan.cells if needs_further_round(cell, plan, lab))
-    return _build_round(plan, plan.rounds.number + 1, cells)
+    The estimate that ``--max-cost`` has allowed lacks the rounds that replace attempts which do not count.
+    """
+    spare_dollars = math.inf if plan.max_cost is None else plan.max_cost - estimate_cost(plan, lab).dollars
+    while plan.cells:
+        number = plan.rounds.number
+        planned = max(map(plan.count_rounds, plan.cells))
+        if planned and plan.rounds.limit > 1:
+            lab.log(f"round {number} of {max(number, planned)}: {', '.join(cell.label for cell in plan.cells)}")
+        yield plan
+        cells = [cell for cell in plan.cells if needs_further_round(cell, plan, lab)]
+        if unplanned := [cell for cell in cells if plan.count_rounds(cell) <= number]:
+            spare_dollars -= float(estimate_rent(plan.build_round(number + 1, unplanned), lab))
+            if spare_dollars < 0:
+                labels = ", ".join(cell.label for cell in unplanned)
+                lab.log(f"warning: --max-cost {plan.max_cost:g} allows no further round on {labels}")
+                cells = [cell for cell in cells if cell not in unplanned]
+        plan = plan.build_round(number + 1, cells)
 
 
 def needs_further_round(cell: Cell, plan: Plan, lab: Lab) -> bool:
@@ -66,15 +75,3 @@ def needs_further_round(cell: Cell, plan: Plan, lab: Lab) -> bool:
     # The attempt describes the run's nodes without a request to their provider, also those of a Dask worker.
     standing = lab.build_grid([by_name[STEPS]]).look_up(cell, STEPS, lambda: identify(measured[-1], lab.experiment))
     return standing.counted < plan.rounds.wanted
-
-
-def describe_round(plan: Plan) -> str:
-    """Return a line such as ``round 2 of 3: v1.36.5, v1.37.1``."""
-    number = plan.rounds.number
-    last = max(number, *map(plan.count_rounds, plan.cells))
-    return f"round {number} of {last}: {', '.join(cell.label for cell in plan.cells)}"
-
-
-def _build_round(plan: Plan, number: int, cells: Iterable[Cell]) -> Plan:
-    stages = tuple(stage for stage in plan.stages if stage.name in plan.rounds.stages)
-    return replace(plan, cells=tuple(cells), stages=stages, rounds=replace(plan.rounds, number=number))

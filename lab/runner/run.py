@@ -3,8 +3,7 @@
 `lab run`, `lab try` and `lab bisect` all use this module.
 """
 
-import math
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 
 from lab.core.model import EXIT_OK, CleanupError, ProviderRefusal, combine_exit_codes
@@ -12,13 +11,13 @@ from lab.core.signals import interrupt_on_signal
 from lab.results.reading import Reading, read_all
 from lab.results.store import Attempt
 from lab.runner import bug_report, busy_machine, dask_workers
-from lab.runner.estimate import estimate_batch, estimate_cost, estimate_duration, estimate_rent
+from lab.runner.estimate import estimate_batch, estimate_duration
 from lab.runner.failures import OnFailure, ignore_failure
 from lab.runner.lab import Lab
 from lab.runner.plan import Plan
 from lab.runner.prebuild import build_missing
 from lab.runner.processes import CellExit, run_in_parallel
-from lab.runner.rounds import describe_round, plan_next_round
+from lab.runner.rounds import iter_rounds
 from lab.runner.schedule import split_into_batches
 from lab.runner.validation import prepare_images
 from lab.stages.common.other_work.quiet import WaitBudget
@@ -47,7 +46,7 @@ def run_plan(
     try:
         with interrupt_on_signal():
             if dask:
-                return _run_on_workers(dask, plan, lab, on_failure)
+                return dask_workers.run_on_dask(dask, plan, lab, on_failure)
             return run_batches(plan, lab, on_kept, on_failure)
     finally:
         logs = bug_report.locate_folder(plan, lab)
@@ -70,7 +69,7 @@ def run_batches(plan: Plan, lab: Lab, on_kept: Callable[[str], None], on_failure
         if lab.experiment.program:
             # Built here, so that a compile error is reported once and not by every cell.
             lab.kubernetes.prepare_program(lab.experiment.program)
-        for current in _iter_rounds(plan, lab):
+        for current in iter_rounds(plan, lab):
             remaining_s = estimate_duration(current, lab)
             batches = split_into_batches(current, lab)
             for batch in batches:
@@ -84,35 +83,6 @@ def run_batches(plan: Plan, lab: Lab, on_kept: Callable[[str], None], on_failure
             if any(result.refusal or result.code == CleanupError.exit_code for result in exits):
                 break
     return _combine_exits(exits, lab)
-
-
-def _run_on_workers(address: str, plan: Plan, lab: Lab, on_failure: OnFailure) -> int:
-    codes = []
-    for current in _iter_rounds(plan, lab):
-        codes.append(dask_workers.run_on_dask(address, current, lab, on_failure))
-        if CleanupError.exit_code in codes:
-            break
-    return combine_exit_codes(codes)
-
-
-def _iter_rounds(plan: Plan, lab: Lab) -> Iterator[Plan]:
-    """Yield the plan of each round, once the caller has run the previous one.
-
-    The estimate that ``--max-cost`` has allowed lacks the rounds that replace attempts which do not count.
-    """
-    spare_dollars = math.inf if plan.max_cost is None else plan.max_cost - estimate_cost(plan, lab).dollars
-    while plan.cells:
-        if plan.rounds.limit > 1 and any(map(plan.count_rounds, plan.cells)):
-            lab.log(describe_round(plan))
-        yield plan
-        plan = plan_next_round(plan, lab)
-        unplanned = tuple(cell for cell in plan.cells if plan.count_rounds(cell) < plan.rounds.number)
-        if unplanned:
-            spare_dollars -= float(estimate_rent(replace(plan, cells=unplanned), lab))
-        if unplanned and spare_dollars < 0:
-            labels = ", ".join(cell.label for cell in unplanned)
-            lab.log(f"warning: --max-cost {plan.max_cost:g} allows no further round on {labels}")
-            plan = replace(plan, cells=tuple(cell for cell in plan.cells if cell not in unplanned))
 
 
 def _combine_exits(exits: Sequence[CellExit], lab: Lab) -> int:

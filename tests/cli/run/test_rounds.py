@@ -4,12 +4,14 @@ import json
 import os
 import shlex
 import signal
+import sys
 import time
 from contextlib import nullcontext
 from dataclasses import replace
 from decimal import Decimal
 from itertools import pairwise
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 import yaml
@@ -28,11 +30,14 @@ from lab.core.model import (
     CleanupError,
     NodeError,
     NodeFault,
+    Stamp,
 )
 from lab.nodes import load_provider
+from lab.report.reruns import ROUNDS, plan_reruns
 from lab.results.store import Store
 from lab.runner import attempt, dask_workers, keeping, monitor
 from tests.cli.replayed_clone import SIGNAL_WAIT_S, Clone
+from tests.e2e.replayed_droplets import find_reference
 from tests.helpers.raw import read_raw
 
 CASES = """
@@ -280,25 +285,30 @@ def test_a_github_job_repeats_the_steps_only_if_the_user_asked(race, node, capfd
     assert job.endswith(ending)
 
 
-def test_a_dask_worker_returns_each_round_on_its_own(race, node, monkeypatch):
+def test_dask_gets_a_task_for_each_round_with_the_files_that_the_run_began_with(race, node, monkeypatch, tmp_path):
     tasks = []
 
-    def run_on_dask(address, plan, lab, on_failure):
+    def submit(function, archive, arguments, run_id, **options):
+        """Measure as a worker does, but in this process, which has the fake node."""
         before = node.count_nodes()
-        worker = ["run", *plan.list_arguments(plan.cells[0]), "--results", f"worker-{before}", "--counted-elsewhere"]
-        main(worker)
-        tasks.append(([stage.name for stage in plan.stages], node.count_nodes() - before))
-        for received in Store(Path(f"worker-{before}")).attempts():
-            lab.store.adopt(received, plan.run_id)
-        return EXIT_OK
+        folder = tmp_path / f"worker-{before}"
+        dask_workers._unpack(archive, folder)
+        main(["run", str(folder), *arguments, "--provider", "local", "--counted-elsewhere"])
+        tasks.append((arguments[arguments.index("--stages") + 1], node.count_nodes() - before))
+        Path("manifests/cases.toml").write_text(CASES.replace("won=1", "edited"))
+        return Mock(status="finished", result=lambda: (dask_workers._pack(folder / "results", "."), ""))
 
-    monkeypatch.setattr(dask_workers, "run_on_dask", run_on_dask)
+    client = Mock(submit=submit)
+    monkeypatch.setitem(sys.modules, "dask.distributed", Mock(Client=lambda _: nullcontext(client), as_completed=list))
 
-    assert race.lab("run", *NEW, "--stages", "class,steps", "--reps", "2", "--dask", "unused")[0] == EXIT_OK
-    assert tasks == [(["class", "steps"], 1), (["steps"], 1)]
+    race.lab("run", *NEW, "--stages", "class,steps", "--reps", "2", "--dask", "unused")
+
+    assert tasks == [("class,steps", 1), ("steps", 1)]
+    first, second = race.list_attempts()
+    assert (first.stamp, first.is_counted) == (second.stamp, True)
 
 
-@pytest.mark.parametrize(("flags", "advised"), [([], [])])
+@pytest.mark.parametrize(("flags", "advised"), [(["--reps", "3"], ["3"]), ([], [])])
 def test_the_command_for_outdated_results_repeats_the_steps_as_before(race, node, experiment, flags, advised):
     race.lab("run", *NEW, *flags)
     (experiment.folder / "manifests/cases.toml").write_text(CASES.replace("echo won=1", "echo  won=1"))
@@ -306,3 +316,23 @@ def test_the_command_for_outdated_results_repeats_the_steps_as_before(race, node
     command = find_command(race.lab("summary")[1])
 
     assert [value for flag, value in pairwise(command) if flag == "--reps"] == advised
+
+
+@pytest.mark.parametrize(
+    ("rounds", "reps", "commands"),
+    [
+        (1, 3, [("cpu,steps", None)]),
+        (1, 1, [("cpu,steps", "1")]),
+        (1, 5, [("cpu", "5"), ("steps", None)]),
+        (3, 3, [("cpu,steps", "3")]),
+        (5, 3, [("cpu", None), ("steps", "5")]),
+    ],
+)
+def test_steps_share_a_printed_command_only_if_its_flag_suits_them(rounds, reps, commands):
+    cpu = find_reference("v1.37.1", "cpu")
+    steps = replace(cpu, stage="steps", extra={**cpu.extra, ROUNDS: rounds})
+    cpu = replace(cpu, stamp=Stamp(inputs={**cpu.stamp.inputs, "param/pairs": reps}))
+
+    options = [dict(pairwise(rerun.list_arguments())) for rerun in plan_reruns([cpu, steps])]
+
+    assert [(found["--stages"], found.get("--reps")) for found in options] == commands
