@@ -18,6 +18,19 @@ class ChangeReader:
         self._shown: dict[str, int] = {}
         """The version of each pod in the last snapshot that had it."""
 
+    @property
+    def later_containers(self) -> dict[str, tuple[str, str]]:
+        """The pod's UID and the container's name by ID, from the changes after the last snapshot.
+
+        The kernel's log is read after the snapshot too, so it can have a kill of such a container.
+        """
+        return {
+            container_id: (pod.uid, container.name)
+            for pod in self._later
+            for container in pod.containers
+            for container_id in container.status.ids
+        }
+
     def read(self, file: File, snapshot: Sequence[ListedPod]) -> tuple[list[ListedPod], bool]:
         """Return the statuses between the previous snapshot and this one, and whether some may be missing."""
         name, text = file

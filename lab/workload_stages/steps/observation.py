@@ -350,6 +350,7 @@ def _parse_snapshot(
         statuses, has_gap = changes.read(locate(CHANGES_FILE), list(listed.values()))
     evidence = Evidence(
         changes=statuses,
+        containers=changes.later_containers,
         pods=locate("pods.json"),
         events=locate("events.json") if "events.json" in files else None,
         kubelet_logs=[locate(name) for name in ("evictions.log", "lifecycle.log") if name in files],
