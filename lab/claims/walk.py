@@ -11,6 +11,7 @@ from itertools import pairwise
 
 from lab.claims.api_objects import ApiShape
 from lab.claims.expressions import compile_expression
+from lab.claims.kill_counts import OOM_KILLS, counts_kills
 from lab.claims.language import Claim, list_expressions
 from lab.core.reads import Keys, Read
 from lab.stages.common.values.declarations import Choices, Each, PodNames, RecordShape, Shape
@@ -83,6 +84,8 @@ class Walk:
         self._is_in_filter = False
         for text in (claim.predict, claim.falsify):
             self._flatten(self._resolve(compile_expression(text), {}))
+        if counts_kills(list_expressions(claim)[:2]):
+            self.reads += [replace(read, is_counted=True) for read in self.reads if read.name == OOM_KILLS]
         reads = list(dict.fromkeys(self.reads))
         for expression in list_expressions(claim)[2:]:
             self._resolve(expression, {})

@@ -6,10 +6,11 @@ pkg/controller/job/job_controller.go, ``generateSelector`` in pkg/registry/batch
 Malformed fields stay as they are, so that the API server names them.
 """
 
+from collections.abc import Container
 from typing import Any
 
 from lab.core.model import JSON
-from lab.manifest.numbers import convert_numerals
+from lab.manifest.numbers import convert_numerals, read_integer
 from lab.manifest.workloads import Object, Workload, get_mapping, is_built_in, list_containers, list_mappings
 
 POD_NAME_LABEL = "statefulset.kubernetes.io/pod-name"
@@ -27,6 +28,7 @@ RANDOM_SUFFIX = "xxxxx"
 SCHEDULED_MINUTE = 29000000
 """A CronJob names its Jobs after the minutes since 1970. A constant keeps the stamp the same in every run."""
 DEFAULT_BACKOFF_LIMIT = 6
+MAX_LISTED_REPLICAS = 10_000
 DAEMON_TAINTS = {
     "not-ready": "NoExecute",
     "unreachable": "NoExecute",
@@ -90,6 +92,26 @@ def list_new_volumes(owner: Object) -> tuple[str, ...]:
     return tuple(str(get_mapping(template, "metadata").get("name")) for template in empty)
 
 
+def list_claim_names(set_name: str, stateful_set: Object) -> list[str]:
+    """Return the PersistentVolumeClaims that a StatefulSet with this spec creates, such as ``data-db-0``."""
+    first = read_integer(get_mapping(stateful_set, "ordinals").get("start")) or 0
+    replicas = min(read_integer(stateful_set.get("replicas")) or 1, MAX_LISTED_REPLICAS)
+    ordinals = range(first, first + replicas)
+    return [f"{name}-{set_name}-{ordinal}" for name in _list_template_names(stateful_set) for ordinal in ordinals]
+
+
+def list_missing_claims(pod_spec: Object, owner_spec: Object, provided: Container[str]) -> list[str]:
+    """Return each ``claimName`` of a pod that is neither ``provided`` nor replaced by a template of its StatefulSet."""
+    own = _list_template_names(owner_spec)
+    volumes = [volume for volume in list_mappings(pod_spec, "volumes") if volume.get("name") not in own]
+    names = [get_mapping(volume, "persistentVolumeClaim").get("claimName") for volume in volumes]
+    return [str(name) for name in names if name and str(name) not in provided]
+
+
+def _list_template_names(stateful_set: Object) -> list[Any]:
+    return [get_mapping(item, "metadata").get("name") for item in list_mappings(stateful_set, "volumeClaimTemplates")]
+
+
 def starts_empty(claim_template: Object) -> bool:
     """Return whether the claim gets a new filesystem, and not a copy, an existing volume or a block device."""
     spec = get_mapping(claim_template, "spec")
@@ -117,8 +139,7 @@ def _add_ordinal(pod: JSON, set_name: str, stateful_set: Object) -> None:
     spec.pop("subdomain", None)
     if service := stateful_set.get("serviceName"):
         spec["subdomain"] = service
-    templates = list_mappings(stateful_set, "volumeClaimTemplates")
-    claims = [get_mapping(template, "metadata").get("name") for template in templates]
+    claims = _list_template_names(stateful_set)
     for volume in list_mappings(spec, "volumes"):
         if volume.get("name") in claims:
             volume["persistentVolumeClaim"] = {"claimName": f"{volume.get('name')}-{name}"}

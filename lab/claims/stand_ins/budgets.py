@@ -5,10 +5,10 @@ Without its controller, a budget allows no disruption, so the scheduler prefers 
 
 from collections.abc import Iterator, Mapping, Sequence
 
-from lab.claims.stand_ins.demands import KEEP_A_CLUSTER, Moment
+from lab.claims.stand_ins.demands import Moment
 from lab.claims.stand_ins.written import Written, WrittenObject
 from lab.experiment.substitution import values
-from lab.experiment.substitution.decisions import Decision
+from lab.experiment.substitution.decisions import KEEP_A_CLUSTER, Decision
 from lab.experiment.substitution.pod_state import PodState
 from lab.manifest import selectors
 from lab.stages.common.pod_use import Addition

@@ -5,11 +5,11 @@ An entry is either the function that finds what the controller's absence decides
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 
-from lab.claims.stand_ins import budgets, namespaces, room, volume_claims, workloads
-from lab.claims.stand_ins.demands import KEEP_A_CLUSTER, Moment
+from lab.claims.stand_ins import budgets, mounts, namespaces, room, services, volume_claims, workloads
+from lab.claims.stand_ins.demands import Moment
 from lab.claims.stand_ins.written import Written
 from lab.experiment.substitution import values
-from lab.experiment.substitution.decisions import Decision
+from lab.experiment.substitution.decisions import KEEP_A_CLUSTER, Decision
 from lab.kubernetes.upstream import upstream_config
 from lab.stages.common.pod_use import Addition
 
@@ -39,8 +39,7 @@ def _list_device_users(written: Written, moments: Sequence[Moment]) -> Iterator[
 
 
 _RUNS = "the lab runs it"
-_FOR_SERVICES = "the lab runs it if pods with their own programs have a Service"
-_FOR_STORAGE = "a substitution replaces each volume that needs storage, and declares that"
+_FOR_STORAGE = "it acts only on bound volumes, which a substitution removes or replaces, and declares that"
 _FOR_CERTIFICATES = "it serves clients of the certificates API, which no measured pod can be"
 _NO_POD = "no value of a pod depends on the objects that it changes"
 
@@ -55,9 +54,9 @@ CONTROLLERS: Mapping[str, Rule | str] = {
     "deployment-controller": workloads.list_additions,
     "device-taint-eviction-controller": _list_device_users,
     "disruption-controller": budgets.list_additions,
-    "endpoints-controller": _FOR_SERVICES,
-    "endpointslice-controller": _FOR_SERVICES,
-    "endpointslice-mirroring-controller": _FOR_SERVICES,
+    "endpoints-controller": services.list_additions,
+    "endpointslice-controller": services.list_additions,
+    "endpointslice-mirroring-controller": services.list_additions,
     "ephemeral-volume-controller": volume_claims.list_additions,
     "garbage-collector-controller": "no pod of the lab has an owner, and a step deletes the pod itself",
     # Its minReplicas count as replicas. It adds more only for metrics, which need an add-on.
@@ -67,7 +66,7 @@ CONTROLLERS: Mapping[str, Rule | str] = {
     "legacy-serviceaccount-token-cleaner-controller": "it acts only on tokens that were not used for a year",
     "node-ipam-controller": "the lab gives its node a range of addresses itself",
     "persistentvolume-attach-detach-controller": _FOR_STORAGE,
-    "persistentvolume-binder-controller": _FOR_STORAGE,
+    "persistentvolume-binder-controller": mounts.list_additions,
     "persistentvolume-expander-controller": _FOR_STORAGE,
     "persistentvolume-protection-controller": _FOR_STORAGE,
     "persistentvolumeclaim-protection-controller": namespaces.list_additions,

@@ -11,13 +11,13 @@ from lab.core.model import JSON, ParseError
 from lab.experiment.schema import Patch, to_tuple
 from lab.experiment.substitution import values
 from lab.experiment.substitution.decisions import Decision
+from lab.experiment.substitution.edited import EditedPod
 from lab.manifest.workloads import get_mapping, list_mappings
 from lab.rules.defaults import parse_resource_list
 from lab.rules.usage import Usage
 from lab.stages.common.cluster_state import ClusterState, States
 from lab.stages.common.pod_use import Addition
 
-KEEP_A_CLUSTER = "apply the manifests to a cluster from `lab try --keep`"
 TRY_ALL_REPLICAS = "ask `lab try`, which submits all replicas to the quota"
 
 
@@ -50,6 +50,8 @@ class Moment:
     state: ClusterState
     turns: Mapping[str, int]
     """When each pod or other object last arrived: the number of its step, or its position in another stage."""
+    edited: Mapping[str, EditedPod]
+    """The stage's pods as they were written and as they ran."""
     resized: frozenset[str] = frozenset()
     """The pods that were resized up to this step."""
     patches: tuple[tuple[int, JSON], ...] = ()
@@ -84,7 +86,9 @@ class Moment:
             yield self.doubt(replace(decision, values=values.ANSWER), applied)
 
 
-def list_moments(written: Written, steps: Sequence[JSON], states: States) -> list[Moment]:
+def list_moments(
+    written: Written, steps: Sequence[JSON], states: States, edited: Mapping[str, EditedPod]
+) -> list[Moment]:
     """Return the moments of a stage in their order."""
     turns = {} if steps else {name: pod.position for name, pod in written.pods.items()}
     tables = {step["name"]: step for step in steps}
@@ -98,7 +102,16 @@ def list_moments(written: Written, steps: Sequence[JSON], states: States) -> lis
             resized |= set(list_resized(step))
             patches += ((number, step["patch"]),) if "patch" in step else ()
         moments.append(
-            Moment(name=name, number=number, step=step, state=state, turns=turns, resized=resized, patches=patches)
+            Moment(
+                name=name,
+                number=number,
+                step=step,
+                state=state,
+                turns=turns,
+                edited=edited,
+                resized=resized,
+                patches=patches,
+            )
         )
     return moments
 

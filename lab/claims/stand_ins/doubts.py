@@ -4,7 +4,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
 
-from lab.claims.stand_ins import kept_out, neighbours, webhooks
+from lab.claims.stand_ins import kept_out, neighbours, pod_security, webhooks
 from lab.claims.stand_ins.controllers import CONTROLLERS
 from lab.claims.stand_ins.demands import list_moments
 from lab.claims.stand_ins.kubelet_settings import SETTINGS
@@ -71,7 +71,8 @@ class StandIns:
         if self.pods or written.webhooks or self.steps:
             additions += webhooks.list_additions(written.webhooks, self._states)
             additions += neighbours.list_additions(self.pods, written, self._states)
-            moments = list_moments(written, self.steps, self._states)
+            moments = list_moments(written, self.steps, self._states, self.pods)
+            additions += pod_security.list_additions(written, moments)
             for entry in dict.fromkeys([*CONTROLLERS.values(), *SETTINGS.values()]):
                 if not isinstance(entry, str):
                     additions += entry(written, moments)

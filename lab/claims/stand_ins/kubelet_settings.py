@@ -5,7 +5,7 @@ An entry is either the function that finds what the setting decides, or the reas
 
 from collections.abc import Iterator, Mapping, Sequence
 
-from lab.claims.stand_ins import room
+from lab.claims.stand_ins import room, services
 from lab.claims.stand_ins.controllers import Rule
 from lab.claims.stand_ins.demands import Moment
 from lab.claims.stand_ins.written import Written
@@ -100,7 +100,7 @@ SETTINGS: Mapping[str, Rule | str] = {
     "authentication": _ACCESS,
     "authorization": _ACCESS,
     "cgroupDriver": _AS_KUBEADM,
-    "clusterDNS": _AS_KUBEADM,
+    "clusterDNS": services.list_additions,
     "clusterDomain": _AS_KUBEADM,
     "containerRuntimeEndpoint": "the value is the default",
     "evictionHard": _check_hard_thresholds,

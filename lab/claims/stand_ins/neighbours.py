@@ -5,7 +5,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from lab.claims.stand_ins.written import Written
 from lab.core.formatting import group_pairs
 from lab.experiment.substitution import values
-from lab.experiment.substitution.decisions import ONLY_A_CLUSTER, USE_REAL_IMAGES, Decision
+from lab.experiment.substitution.decisions import KEEP_A_CLUSTER, USE_REAL_IMAGES, Decision
 from lab.experiment.substitution.edited import EditedPod
 from lab.experiment.substitution.scheduling import list_host_ports, list_repelling_selectors
 from lab.manifest import selectors
@@ -32,12 +32,12 @@ def list_additions(pods: Mapping[str, EditedPod], written: Written, states: Stat
             repelled = [other for other in placed if other != name and _is_selected(other, repelling, state)]
             action = f"removes the scheduling constraints of {name}"
             if repelled:
-                decision = Decision(values=_PLACE, action=action, remedy=ONLY_A_CLUSTER)
+                decision = Decision(values=_PLACE, action=action, remedy=KEEP_A_CLUSTER)
                 yield Addition(decision=decision, pods=[name] if pod.has_ended else [name, *repelled], steps=[moment])
             has_replicas = name in written.pods and written.pods[name].replicas > 1
             if has_replicas and (ports[name] or _is_selected(name, repelling, state)):
                 action = f"runs one pod of {name}, whose replicas need the same host port" if ports[name] else action
-                decision = Decision(values=values.SCHEDULING, action=action, remedy=ONLY_A_CLUSTER)
+                decision = Decision(values=values.SCHEDULING, action=action, remedy=KEEP_A_CLUSTER)
                 yield Addition(decision=decision, pods=[name], steps=[moment])
 
 

@@ -79,6 +79,7 @@ def _follow_steps(steps: Sequence[JSON], everything: ClusterState) -> Iterator[t
     has_pressure = False
     time_s = pressed_s = 0.0
     for step in steps:
+        pods = {name: replace(pod, exited_earlier=pod.exited) for name, pod in pods.items()}
         for name in everything.pods.keys() & set(to_tuple(step.get("apply"))):
             pods[name] = replace(everything.pods[name], is_recreated=name in seen)
             seen.add(name)

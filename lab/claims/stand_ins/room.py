@@ -8,7 +8,6 @@ from dataclasses import dataclass, replace
 from fractions import Fraction
 
 from lab.claims.stand_ins.demands import (
-    KEEP_A_CLUSTER,
     TRY_ALL_REPLICAS,
     Demand,
     Moment,
@@ -20,7 +19,7 @@ from lab.claims.stand_ins.written import Written, WrittenObject
 from lab.core.formatting import MIB, join_with_and
 from lab.core.model import JSON
 from lab.experiment.substitution import values
-from lab.experiment.substitution.decisions import Decision
+from lab.experiment.substitution.decisions import KEEP_A_CLUSTER, Decision
 from lab.kubernetes.contract import ARTICLE_THRESHOLD, DEFAULT_THRESHOLD
 from lab.rules.quantities import parse_quantity
 from lab.rules.usage import Usage, compute_node_usage, compute_quota_usage, is_in_scope

@@ -10,7 +10,7 @@ from msgspec import Struct
 
 from lab.experiment.schema import Step, to_tuple
 from lab.experiment.substitution import values
-from lab.experiment.substitution.decisions import ONLY_A_CLUSTER, Decision
+from lab.experiment.substitution.decisions import KEEP_A_CLUSTER, Decision
 from lab.manifest import selectors
 from lab.manifest.workloads import Object, get_mapping, list_mappings
 from lab.stages.common.admissions import policies, residents
@@ -70,7 +70,7 @@ def list_additions(webhooks: Sequence[OmittedWebhook], states: States) -> Iterat
         answer = Decision(
             values=values.ANSWER | values.QUOTA,
             action=f"leaves out the webhook {webhook.name}",
-            remedy=ONLY_A_CLUSTER,
+            remedy=KEEP_A_CLUSTER,
         )
         for request in webhook.requests:
             state = states.get(request.step)

@@ -8,7 +8,8 @@ from lab.claims.stand_ins.doubts import DecidedValue, StandIns
 from lab.core.formatting import group_pairs, join_with_and
 from lab.core.model import Doubt, DoubtKind
 from lab.experiment.isolation import find_node_access
-from lab.experiment.substitution.decisions import ONLY_A_CLUSTER, USE_REAL_IMAGES
+from lab.experiment.substitution import values
+from lab.experiment.substitution.decisions import KEEP_A_CLUSTER, ONLY_YOUR_CLUSTER, USE_REAL_IMAGES
 from lab.stages import WORKLOAD_STAGES
 
 _BARE_KEY = re.compile(r"[\w-]+", re.ASCII)
@@ -40,12 +41,18 @@ def _name_subject(doubt: DecidedValue) -> str:
 
 def _choose_remedy(doubt: DecidedValue, stand_ins: StandIns, claimed: Collection[str]) -> str:
     """Return the remedy in a form that the plan accepts."""
-    if doubt.decision.remedy != USE_REAL_IMAGES:
-        return doubt.decision.remedy
     written = stand_ins.written
-    is_static = doubt.pod in written.pods and written.pods[doubt.pod].is_static
-    if is_static or any(find_node_access(stand_ins.pods[doubt.pod].original)):
-        return ONLY_A_CLUSTER
+    pod = stand_ins.pods.get(doubt.pod)
+    remedy = doubt.decision.remedy
+    if remedy == USE_REAL_IMAGES and doubt.pod in written.pods and written.pods[doubt.pod].is_static:
+        return ONLY_YOUR_CLUSTER
+    if remedy == USE_REAL_IMAGES and pod and any(find_node_access(pod.original)):
+        remedy = KEEP_A_CLUSTER
+    needs_running_pod = doubt.read.value not in values.ANSWER | values.QUOTA
+    if remedy == KEEP_A_CLUSTER and needs_running_pod and pod and not pod.fits_kept_cluster:
+        return ONLY_YOUR_CLUSTER
+    if remedy != USE_REAL_IMAGES:
+        return remedy
     conditions = []
     if written.has_other_stages or not set(claimed) <= set(WORKLOAD_STAGES):
         conditions.append("with only the steps or watch stage")

@@ -4,13 +4,13 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from lab.claims.stand_ins import room
-from lab.claims.stand_ins.demands import KEEP_A_CLUSTER, Moment, list_resized
+from lab.claims.stand_ins.demands import Moment, list_resized
 from lab.claims.stand_ins.workload_fields import FIELDS, OF_ANY_WORKLOAD, REPLACEMENT, Action, ControlledPod, Rule
 from lab.claims.stand_ins.written import Written, WrittenPod
 from lab.core.formatting import join_with_and
 from lab.experiment.schema import to_tuple
 from lab.experiment.substitution import values
-from lab.experiment.substitution.decisions import Decision
+from lab.experiment.substitution.decisions import KEEP_A_CLUSTER, Decision
 from lab.experiment.substitution.pod_state import PodState
 from lab.manifest.workloads import get_mapping
 from lab.rules.messages import QUOTA_FIGURES

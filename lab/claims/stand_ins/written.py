@@ -9,8 +9,11 @@ from lab.core.model import JSON
 from lab.experiment import isolation
 from lab.experiment.model import Experiment
 from lab.experiment.schema import to_tuple
+from lab.experiment.services import selects
+from lab.experiment.substitution.needs import list_settings
 from lab.manifest.autoscalers import count_replicas
-from lab.manifest.workloads import get_mapping, list_mappings
+from lab.manifest.workloads import SERVICE, get_mapping, list_containers, list_mappings
+from lab.parsers.host_names import names_service
 from lab.stages import WORKLOAD_STAGES
 from lab.stages.common.admissions import residents
 from lab.stages.common.admissions.placement import StageLayout
@@ -58,6 +61,22 @@ class WrittenObject(Struct, frozen=True, kw_only=True, omit_defaults=True):
         return self.steps is None or moment in self.steps
 
 
+class WrittenService(WrittenObject, frozen=True, kw_only=True, omit_defaults=True):
+    """A Service of an experiment in which a step runs a command in a pod."""
+
+    pods: tuple[str, ...] = ()
+    """The pods that it selects."""
+    clients: tuple[str, ...] = ()
+    """Each ``POD/CONTAINER`` of an ``exec`` whose variables, ConfigMaps or Secrets have it as a host."""
+    is_served: bool = False
+    """Whether the experiment makes the node run kube-proxy and CoreDNS."""
+
+    @property
+    def is_headless(self) -> bool:
+        """Whether its name resolves to the addresses of its pods."""
+        return self.spec.get("clusterIP") == "None"
+
+
 class Written(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The record for one stage."""
 
@@ -66,6 +85,8 @@ class Written(Struct, frozen=True, kw_only=True, omit_defaults=True):
     claims: tuple[WrittenObject, ...] = ()
     budgets: tuple[WrittenObject, ...] = ()
     device_taints: tuple[WrittenObject, ...] = ()
+    services: tuple[WrittenService, ...] | None = None
+    """None in a record of 0.21 or earlier."""
     kubelet: tuple[str, ...] | None = None
     """The settings under ``[kubelet]``. None in a record of 0.20, which also lacks the specs of workloads."""
     webhooks: tuple[OmittedWebhook, ...] = ()
@@ -108,6 +129,7 @@ def _describe(stage: StagePods, experiment: Experiment) -> Written:
         claims=_describe_objects("PersistentVolumeClaim", layout.objects, layout),
         budgets=_describe_objects("PodDisruptionBudget", layout.objects, layout),
         device_taints=_describe_objects("DeviceTaintRule", layout.objects, layout),
+        services=tuple(_describe_services(layout)),
         kubelet=tuple(experiment.kubelet),
         webhooks=tuple(list_omitted(layout)),
         reusing_steps=tuple(_list_reusing_steps(layout)),
@@ -154,6 +176,31 @@ def _describe_objects(kind: str, objects: Sequence[ResidentObject], layout: Stag
         for obj in objects
         if obj.kind == kind
     )
+
+
+def _describe_services(layout: StageLayout) -> Iterator[WrittenService]:
+    experiment = layout.experiment
+    entered = {step.exec.pod for step in experiment.steps if step.exec and layout.stage.name == "steps"}
+    pods = [pod for pod in layout.pods if pod.name in experiment.cases]
+    settings = {}
+    for pod in (pod for pod in pods if pod.name in entered):
+        spec = experiment.cases[pod.name].spec or {}
+        nearby = {(obj.kind, obj.name): obj.manifest for obj in layout.objects if obj.namespace == pod.namespace}
+        for container in list_containers(spec):
+            entry = f"{pod.name}/{container.get('name')}"
+            settings[entry, pod.namespace] = "\n".join(list_settings(container, spec, nearby))
+    for service in _describe_objects(SERVICE, layout.objects, layout) if settings else ():
+        nearby_pods = [pod for pod in pods if pod.namespace == service.namespace]
+        yield WrittenService(
+            **structs.asdict(service),
+            pods=tuple(pod.name for pod in nearby_pods if selects({"spec": service.spec}, pod.labels)),
+            clients=tuple(
+                entry
+                for (entry, namespace), text in settings.items()
+                if names_service(text, service.name, service.namespace, is_local=namespace == service.namespace)
+            ),
+            is_served=experiment.uses_services,
+        )
 
 
 def _list_obstacles(experiment: Experiment) -> Iterator[str]:

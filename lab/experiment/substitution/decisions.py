@@ -5,7 +5,7 @@ A row *decides* a value if the value may be different without that row. For exam
 """
 
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from lab.experiment.substitution.edited import EditedPod, SubstitutionEffect
 from lab.experiment.substitution.needs import TOKEN_CONFIG_MAP, find_references
@@ -40,7 +40,8 @@ from lab.manifest.workloads import get_mapping, list_mappings
 
 Condition = Callable[[EditedPod], bool]
 USE_REAL_IMAGES = "set real_images = true in [node]"
-ONLY_A_CLUSTER = "only a cluster can tell"
+KEEP_A_CLUSTER = "apply the manifests to the cluster that `lab try manifests/ --keep --provider local` starts"
+ONLY_YOUR_CLUSTER = "only your own cluster can tell"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -70,33 +71,30 @@ class Decision:
         return self.applies(container) and not (self.ends_with_load and container.has_load)
 
 
-def _runs_own_program(pod: EditedPod) -> bool:
-    return "image-and-command" not in pod.effects
-
-
 def _affect_programs(action: str, remedy: str, applies: Condition = lambda pod: True) -> tuple[Decision, ...]:
     """Declare a change that ``exec`` sees, and that the pod's own program may notice, but the lab's does not."""
     return (
         Decision(values=COMMAND, action=action, remedy=remedy, applies=applies),
         Decision(
-            values=OUTCOME, action=action, remedy=remedy, applies=lambda pod: _runs_own_program(pod) and applies(pod)
+            values=OUTCOME, action=action, remedy=remedy, applies=lambda pod: pod.runs_own_program and applies(pod)
         ),
     )
 
 
-def _cause_failures(action: str, remedy: str, applies: Condition = lambda pod: True) -> tuple[Decision, ...]:
+def _cause_crashes(action: str, remedy: str, applies: Condition = lambda pod: True) -> Decision:
     """Declare the lack of something that a program may need. A program that works has not needed it."""
-
-    def has_failed(pod: EditedPod) -> bool:
-        return pod.state.has_failed and _runs_own_program(pod) and applies(pod)
-
-    def has_failed_command(pod: EditedPod) -> bool:
-        return pod.state.has_failed_command and applies(pod)
-
-    return (
-        Decision(values=COMMAND, action=action, remedy=remedy, applies=has_failed_command),
-        Decision(values=OUTCOME, action=action, remedy=remedy, applies=has_failed),
+    return Decision(
+        values=OUTCOME,
+        action=action,
+        remedy=remedy,
+        applies=lambda pod: pod.state.has_failed and pod.runs_own_program and applies(pod),
     )
+
+
+def _cause_failures(action: str, remedy: str) -> tuple[Decision, ...]:
+    """Declare the lack of something that a program or the command of an ``exec`` may need."""
+    command = Decision(values=COMMAND, action=action, remedy=remedy, applies=lambda pod: pod.state.has_failed_command)
+    return command, _cause_crashes(action, remedy)
 
 
 def _remove(
@@ -129,6 +127,12 @@ def _has_lost_restart(pod: EditedPod) -> bool:
     if all(container.get("restartPolicy") for container in pod.containers):
         return False
     return pod.substituted.get("restartPolicy") == "Never" and not pod.state.exited.isdisjoint(pod.container_names)
+
+
+def _could_be_killed_again(pod: EditedPod) -> bool:
+    """Return whether a cluster would have restarted a container before this step."""
+    has_exited = not pod.state.exited_earlier.isdisjoint(pod.container_names)
+    return has_exited and _has_lost_restart(pod) and not pod.state.is_stopping
 
 
 def _has_lost_objects(pod: EditedPod) -> bool:
@@ -174,8 +178,8 @@ def _limits_disk(pod: EditedPod) -> bool:
 def _decide_runtime(action: str, applies: Condition) -> tuple[Decision, ...]:
     """A sandboxed runtime has its own kernel, which holds the containers' cgroups and processes."""
     values = CONTAINER_SETTINGS | USAGE | OOM_KILLS
-    decision = Decision(values=values, action=action, remedy=ONLY_A_CLUSTER, applies=applies)
-    return (decision, *_affect_programs(action, ONLY_A_CLUSTER, applies))
+    decision = Decision(values=values, action=action, remedy=ONLY_YOUR_CLUSTER, applies=applies)
+    return (decision, *_affect_programs(action, ONLY_YOUR_CLUSTER, applies))
 
 
 def _omit_reference(
@@ -250,7 +254,7 @@ PROGRAM = (
     Decision(
         values=ORDERS,
         action=REPLACE_PROGRAM,
-        remedy=f"{ONLY_A_CLUSTER}. To assume how much memory the program uses, set memory_mib in cases.toml",
+        remedy=f"{ONLY_YOUR_CLUSTER}. To assume how much memory the program uses, set memory_mib in cases.toml",
         applies=lambda pod: pod.has_program and not pod.has_load and not _precedes_containers(pod),
     ),
 )
@@ -270,24 +274,27 @@ GRACE_PERIOD = (
     _lose_grace_period(OUTCOME | COMMAND, lambda pod: pod.state.is_stopping),
     _lose_grace_period(EXISTENCE, lambda pod: pod.state.may_linger),
 )
+HOST_NETWORK = Decision(
+    values=ADDRESS,
+    action="gives {pods} the node's network",
+    remedy="add an `exec` step that enters the pod",
+    applies=_has_lost_network,
+)
 DEFAULT_DECISIONS = (
     *GRACE_PERIOD,
-    Decision(
-        values=ADDRESS,
-        action="gives {pods} the node's network",
-        remedy="add an `exec` step that enters the pod",
-        applies=_has_lost_network,
-    ),
+    HOST_NETWORK,
     # Up to release 0.19, this row also applied to a pod that an exec step entered.
     Decision(values=COMMAND, action="gave {pods} the node's network, and no API token", remedy="measure again"),
 )
+_NO_RESTART = Decision(
+    values=RESTARTS | RUNNING | {"container.len(oom_kills)"},
+    action="gives {pods} restartPolicy: Never",
+    remedy="set restartPolicy in the manifest (the default is Always)",
+    applies=_has_lost_restart,
+)
 RESTART_POLICY = (
-    Decision(
-        values=RESTARTS | RUNNING,
-        action="gives {pods} restartPolicy: Never",
-        remedy="set restartPolicy in the manifest (the default is Always)",
-        applies=_has_lost_restart,
-    ),
+    _NO_RESTART,
+    replace(_NO_RESTART, values=frozenset({"step.killed", "step.killed_containers"}), applies=_could_be_killed_again),
 )
 PROBES_AND_HOOKS = (
     _remove("liveness probe", "livenessProbe", OUTCOME, ends_with_load=True),
@@ -318,7 +325,7 @@ VOLUME_DECISIONS = (
     Decision(
         values=COMMAND,
         action="removes volumes or mounts of {pods}",
-        remedy=ONLY_A_CLUSTER,
+        remedy=ONLY_YOUR_CLUSTER,
         applies=lambda pod: not _has_lost_objects(pod),
     ),
 )
@@ -335,13 +342,13 @@ PAGE_CACHE = (
         remedy="remove file_mib from the load",
     ),
 )
-PROFILES = _affect_programs("removes the security profiles of {pods}", ONLY_A_CLUSTER)
+PROFILES = _affect_programs("removes the security profiles of {pods}", ONLY_YOUR_CLUSTER)
 _REMOVE_CONSTRAINTS = "removes the scheduling constraints of {pods}"
 PLACEMENT = (
     Decision(
         values=SCHEDULING | NODE_ROOM,
         action=_REMOVE_CONSTRAINTS,
-        remedy=ONLY_A_CLUSTER,
+        remedy=ONLY_YOUR_CLUSTER,
         applies=lambda pod: is_constrained(pod.original, pod.state),
     ),
     # The kubelet rejects a pod that the scheduler would leave Pending.
@@ -364,7 +371,10 @@ DEVICE_QUOTA = (
     *_affect_programs(_BYPASS_SCHEDULER, _PROVIDE_DEVICES),
 )
 TOKEN = _cause_failures("gave {pods} no API token", "measure again")
-NO_API_ACCESS = _cause_failures("keeps {pods} from the API server", ONLY_A_CLUSTER)
+# For an exec that needs the API server or a Service, see lab.claims.stand_ins.services.
+NO_API_ACCESS = (
+    _cause_crashes("keeps {pods} from the API server", KEEP_A_CLUSTER, lambda pod: not pod.state.fails_only_probes),
+)
 _ANY_USER = Decision(
     values=OUTCOME | COMMAND,
     action="lets any user write to the volumes of {pods}",
@@ -376,15 +386,12 @@ _ANY_USER = Decision(
 def _replace_volumes(action: str) -> tuple[Decision, ...]:
     return (
         Decision(
-            values=COMMAND, action=action, remedy=ONLY_A_CLUSTER, applies=lambda pod: pod.state.has_failed_command
-        ),
-        Decision(
-            values=OUTCOME | {"step.evicted"}, action=action, remedy=ONLY_A_CLUSTER, applies=limits_ephemeral_storage
+            values=OUTCOME | {"step.evicted"}, action=action, remedy=ONLY_YOUR_CLUSTER, applies=limits_ephemeral_storage
         ),
         Decision(
             values=OUTCOME | COMMAND,
             action="loses the data in the volumes of {pods} when the pod is deleted",
-            remedy=ONLY_A_CLUSTER,
+            remedy=ONLY_YOUR_CLUSTER,
             applies=lambda pod: pod.state.is_recreated,
         ),
         _ANY_USER,
@@ -393,15 +400,15 @@ def _replace_volumes(action: str) -> tuple[Decision, ...]:
 
 _REPLACE_STORAGE = "replaces the persistent volumes of {pods} with an emptyDir"
 NEW_VOLUMES = _replace_volumes("replaces the new volumes of {pods} with an emptyDir")
-STORAGE = (*_replace_volumes(_REPLACE_STORAGE), *_cause_failures(_REPLACE_STORAGE, ONLY_A_CLUSTER))
+STORAGE = (*_replace_volumes(_REPLACE_STORAGE), *_cause_failures(_REPLACE_STORAGE, ONLY_YOUR_CLUSTER))
 MISSING_OBJECTS = _affect_programs(_OMIT_OBJECTS, _ADD_OBJECTS)
 HOSTS = _cause_failures("cannot provide some hosts for {pods}", "add them to manifests/, each as a pod and a Service")
-NO_CLUSTER_DNS = _cause_failures("cannot provide Services or DNS for {pods} on this node", ONLY_A_CLUSTER)
+NO_CLUSTER_DNS = (_cause_crashes("cannot provide Services or DNS for {pods} on this node", ONLY_YOUR_CLUSTER),)
 EARLY_EVICTION = (
     Decision(
         values=PHASE | EVICTIONS,
         action="measures the volumes of {pods} more often than a stock kubelet",
-        remedy=ONLY_A_CLUSTER,
+        remedy=KEEP_A_CLUSTER,
     ),
 )
 ASSUMED_POLICIES = (

@@ -15,6 +15,9 @@ _PLACEHOLDER = re.compile(r".|any|app|image|none|placeholder|unused")
 """The names of images that stand for none. With a tag, as in ``app:dev``, such a name is that of a real image."""
 _RESERVED_REGISTRY = re.compile(r"([^/]+\.)?(example(\.com|\.net|\.org)?|invalid)(:\d+)?/")
 """The domains that RFC 2606 reserves for examples."""
+_NODE_VOLUMES = frozenset({"name", "emptyDir", "downwardAPI", "configMap", "secret", "projected", "image", "hostPath"})
+_BEYOND_THE_NODE = frozenset({"runtime-class", "runtime-handler", "security-profiles", "devices", "device-quota"})
+"""The substitutions that stand for something which no node of the lab has."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -89,6 +92,18 @@ class EditedPod:
             if container.get("restartPolicy") or "sleep " in " ".join(command):
                 return True
         return False
+
+    @property
+    def runs_own_program(self) -> bool:
+        """Whether its containers run their own images and commands, and not the lab's."""
+        return "image-and-command" not in self.effects
+
+    @property
+    def fits_kept_cluster(self) -> bool:
+        """Whether it runs as written on a node from ``--keep``, which has only runc, and no storage or devices."""
+        volumes = list_mappings(self.original, "volumes")
+        needs_storage = any(volume.keys() - _NODE_VOLUMES for volume in volumes)
+        return not needs_storage and _BEYOND_THE_NODE.isdisjoint(self.effects)
 
     @property
     def has_real_image(self) -> bool:

@@ -1,10 +1,13 @@
 """Find what a pod needs from its cluster: ConfigMaps, Secrets and other hosts."""
 
 import re
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterator, Mapping
 from typing import Any
 
 from lab.core.model import JSON
+from lab.core.texts import decode_base64
+from lab.manifest.selectors import list_texts
+from lab.manifest.workloads import Object, get_mapping, list_mappings
 
 REFERENCES = {
     "configMap": "ConfigMap",
@@ -39,6 +42,29 @@ def find_references(value: Any) -> Iterator[tuple[str, str, JSON]]:
 def get_referenced_name(reference: JSON) -> Any:
     """Return the name of the ConfigMap or Secret. A Secret volume has its own key for it."""
     return reference.get("name", reference.get("secretName"))
+
+
+def list_settings(container: Object, spec: Object, objects: Mapping[tuple[str, str], Object]) -> Iterator[str]:
+    """Yield ``NAME=value`` for a container's variables, and for the ConfigMaps and Secrets that it reads or mounts.
+
+    ``spec`` is that of its pod, and ``objects`` are by kind and name.
+    """
+    for variable in list_mappings(container, "env"):
+        yield f"{variable.get('name')}={variable.get('value', '')}"
+    mounted = [mount.get("name") for mount in list_mappings(container, "volumeMounts")]
+    volumes = [volume for volume in list_mappings(spec, "volumes") if volume.get("name") in mounted]
+    for kind, name, reference in find_references([container, volumes]):
+        obj = objects.get((kind, name), {})
+        data = get_mapping(obj, "data")
+        if kind == "Secret":
+            data = {key: (decode_base64(str(value)) or b"").decode(errors="replace") for key, value in data.items()}
+        data = {**data, **get_mapping(obj, "stringData")}
+        yield from (f"{key}={value}" for key, value in data.items() if reference.get("key") in (None, key))
+
+
+def join_command(container: Object) -> str:
+    """Return the ``command`` and ``args`` of a container as one line."""
+    return " ".join([*list_texts(container, "command"), *list_texts(container, "args")])
 
 
 def find_hosts(containers: list[JSON], config_maps: list[JSON], provided: Collection[str] = ()) -> list[str]:

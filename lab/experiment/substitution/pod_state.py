@@ -24,10 +24,14 @@ class PodState:
     """Whether it is finished or gone, so that it no longer counts against the node or a quota."""
     has_failed: bool = False
     """Whether a container has ever crashed, or is not ready. An OOM kill, an eviction or a deletion is no failure."""
+    fails_only_probes: bool = False
+    """Whether each failed container has a probe that definitely failed, for example with status 404."""
     has_failed_command: bool = False
     """Whether the ``exec`` of this step has ended with an error, or has written one."""
     exited: frozenset[str] = frozenset()
     """The containers that have exited or were OOM-killed, although nobody had stopped the pod."""
+    exited_earlier: frozenset[str] = frozenset()
+    """Those of them that had done so before this step."""
     killed: frozenset[str] = frozenset()
     """The containers that were OOM-killed in this step at their own limit."""
     has_reached_pod_limit: bool = False

@@ -1,7 +1,7 @@
 """The pods and the node at one moment of a stage, as far as they tell whether a stand-in of the lab mattered."""
 
 import json
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any
@@ -32,6 +32,8 @@ class ClusterState:
     """Whether the API server has refused the request of this step."""
     message: str = ""
     """Its reason for that."""
+    command_output: str = ""
+    """What the ``exec`` of this step has written to both streams."""
     has_no_effect: bool = False
     """Whether it has refused every object of the step."""
     time_s: float = 0.0
@@ -49,15 +51,21 @@ States = Mapping[str, ClusterState]
 
 
 def read_state(
-    pods_json: str, node_json: str = "{}", is_own: Callable[[ListedPod], bool] = lambda pod: pod.is_measured
+    pods_json: str,
+    node_json: str = "{}",
+    is_own: Callable[[ListedPod], bool] = lambda pod: pod.is_measured,
+    failed_probes: Collection[tuple[str, str]] = (),
 ) -> ClusterState:
-    """Return what a pod list and a Node show. ``is_own`` selects the user's pods."""
+    """Return what a pod list and a Node show. ``is_own`` selects the user's pods.
+
+    ``failed_probes`` has the pod's UID and the name of each container whose probe has definitely failed.
+    """
     node = json.loads(node_json)
     node_labels = get_mapping(get_mapping(node, "metadata"), "labels") or NODE_LABELS
     pods = {}
     other_specs = []
     for listed in parse_pod_list(pods_json):
-        pod = _read_pod(listed, node_labels)
+        pod = _read_pod(listed, node_labels, failed_probes)
         if is_own(listed):
             pods[listed.name] = pod
         elif pod.takes_node_room:
@@ -66,19 +74,21 @@ def read_state(
     return ClusterState(pods=pods, other_specs=other_specs, allocatable=allocatable)
 
 
-def _read_pod(pod: ListedPod, node_labels: Mapping[str, str]) -> PodState:
+def _read_pod(pod: ListedPod, node_labels: Mapping[str, str], failed_probes: Collection[tuple[str, str]]) -> PodState:
     status = pod.status
     is_deleted = "deletionTimestamp" in pod.item["metadata"]
     is_stopped = is_deleted or status.reason in _STOPPED
     is_rejected = status.phase == "Failed" and not any(container.status.ids for container in pod.containers)
     containers = () if is_stopped else pod.containers
+    failed = [(pod.uid, container.name) for container in containers if _has_failed(container)]
     return PodState(
         spec=dict(pod.spec),
         labels=get_mapping(pod.item["metadata"], "labels"),
         node_labels=node_labels,
         is_on_node=bool(pod.spec.get("nodeName")) and not is_rejected,
         has_ended=status.is_finished,
-        has_failed=any(map(_has_failed, containers)),
+        has_failed=bool(failed),
+        fails_only_probes=bool(failed) and all(container in failed_probes for container in failed),
         exited=frozenset(container.name for container in containers if _has_exited(container)),
         is_stopping=is_deleted,
         may_linger=is_deleted,

@@ -2,6 +2,7 @@
 
 from collections.abc import Sequence
 
+from lab.core.formatting import group_pairs
 from lab.kubernetes.client.status import ContainerStatus
 from lab.parsers.pods import ListedPod
 from lab.parsers.starvation import Starvation, Waits
@@ -38,6 +39,12 @@ def has_definite_failure(events: Sequence[Event]) -> bool:
     """Return whether a starved node cannot cause the last failure of a container's probes, or of one that killed it."""
     failure = _find_last_failure(events)
     return failure is not None and failure.is_definite
+
+
+def find_failed_probes(events: Sequence[Event]) -> set[tuple[str, str]]:
+    """Return the pod's UID and the name of each container for which :func:`has_definite_failure` holds."""
+    by_container = group_pairs(((event.uid, event.container), event) for event in events)
+    return {container for container, own in by_container.items() if has_definite_failure(own)}
 
 
 def _was_refused(events: Sequence[Event]) -> bool:

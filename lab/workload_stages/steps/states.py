@@ -10,6 +10,7 @@ from lab.kubernetes.contract import DISK_THRESHOLDS
 from lab.parsers.kubelet_log import PRESSURE_CONDITIONS, find_pressure_s, parse_events
 from lab.rules.quantities import parse_quantity
 from lab.stages.common.cluster_state import ClusterState, States, read_state
+from lab.workload_stages.pod_history.starved_containers import find_failed_probes
 from lab.workload_stages.pod_history.timeline import Event, Kind, Limit
 from lab.workload_stages.steps.observation import Snapshot, StepResult, StepResults
 
@@ -22,14 +23,17 @@ def follow_pods(raw: Raw, tables: Sequence[JSON], results: StepResults) -> State
     previous: dict[str, PodState] = {}
     gone_since_s: dict[str, float] = {}
     is_pressed = False
+    probe_events: list[Event] = []
     for table, (name, step) in zip(tables, results.steps.items(), strict=True):
         is_pressed = "press" in table or (is_pressed and "release" not in table)
         if (snapshot := step.snapshot) is None:
             continue
+        probe_events += [event for event in snapshot.events if event.probe]
         state = read_state(
             raw[f"{step.number}-pods.json"],
             snapshot.node.file.text,
             lambda pod: pod.is_measured or pod.name in applied,
+            find_failed_probes(probe_events),
         )
         has_pressure = is_pressed or _shows_shortage(snapshot)
         pods = {
@@ -48,6 +52,7 @@ def follow_pods(raw: Raw, tables: Sequence[JSON], results: StepResults) -> State
             has_pressure=has_pressure,
             is_refused=step.answer == "refused",
             message=step.message,
+            command_output=f"{step.command.output}\n{step.command.error_output}" if step.command else "",
             has_no_effect=step.has_no_effect,
             time_s=snapshot.time_s,
             conditions=conditions,
@@ -79,7 +84,9 @@ def _continue(pod: PodState, before: PodState | None, *, is_recreated: bool) -> 
         pod,
         is_recreated=is_recreated,
         has_failed=pod.has_failed or (before.has_failed and pod.is_stopping),
+        fails_only_probes=before.fails_only_probes if pod.is_stopping else pod.fails_only_probes,
         exited=pod.exited | before.exited,
+        exited_earlier=before.exited,
         was_displaced=before.was_displaced,
     )
 

@@ -1,6 +1,5 @@
 """The watch stage: run pods with their own images, and report how their containers fare."""
 
-import re
 from dataclasses import replace
 from typing import NamedTuple
 
@@ -8,8 +7,8 @@ from lab.core.model import JSON, Raw, canonical_json
 from lab.core.texts import printable
 from lab.experiment.model import Experiment
 from lab.kubernetes.node_facts import parse_node_facts
-from lab.kubernetes.upstream.pod_network import API_ADDRESS
 from lab.parsers.events import Probe
+from lab.parsers.host_names import API_SERVER, FAILED_LOOKUP
 from lab.parsers.starvation import Starvation
 from lab.preparation.real_images import UNREPRESENTATIVE
 from lab.rules.statuses import OOM_KILLED
@@ -19,6 +18,7 @@ from lab.stages.common.other_work.contention import summarize_load
 from lab.stages.common.pod_use import PodUse
 from lab.stages.common.values.notes import Note
 from lab.stages.common.values.tables import UNKNOWN, Entry, Labels, Shown, Table, Tone
+from lab.workload_stages.pod_history.starved_containers import find_failed_probes
 from lab.workload_stages.pod_history.timeline import Kind
 from lab.workload_stages.watch.collect import SCRIPT, collect, select_pods, select_watched, validate
 from lab.workload_stages.watch.observation import Watched, WatchedContainer, WatchedPod
@@ -30,11 +30,6 @@ WINDOW_OVERHEAD_S = 10.0
 ONLY_OWN_NAMES = "only the Services of the input resolve, and a headless one only once its pod is ready"
 ONLY_LOOPBACK = "which is open on 127.0.0.1 or ::1 only, while the kubelet connects to the pod's IP address"
 SLOW_START = "if it is only slow to start, add a startupProbe"
-_DNS_ERROR = re.compile(
-    r"UnknownHost|no such host|ENOTFOUND|EAI_AGAIN|bad address '|name resolution|Name or service not known|"
-    r"(not|n't) (resolve|translate) host|lookup \S+ on |host not found"
-)
-_API_SERVER = re.compile(rf"\b{re.escape(API_ADDRESS)}\b|\bkubernetes\.default\.svc\b")
 
 
 def manifests(experiment: Experiment) -> dict[str, str]:
@@ -107,10 +102,10 @@ def list_remarks(pod: WatchedPod) -> list[str]:
             remarks += [f"{name} is probed on port {port}, but the pod listened only on {listening}" for port in closed]
         elif _was_killed_while_starting(pod, container) and not container.starvation:
             remarks.append(f"{name} failed its readiness probe until its liveness probe killed it: {SLOW_START}")
-        if any(map(_DNS_ERROR.search, container.tail or ())):
+        if any(map(FAILED_LOOKUP.search, container.tail or ())):
             cause = ONLY_OWN_NAMES if pod.has_services else "the node has no Services or DNS"
             remarks.append(f"{name} logged a failed name lookup: {cause}")
-        if pod.has_trouble and any(map(_API_SERVER.search, container.tail or ())):
+        if pod.has_trouble and any(map(API_SERVER.search, container.tail or ())):
             remarks.append(f"{name} logged the address of the API server, which pods with real images cannot reach")
     if pod.has_trouble and not pod.problem:
         remarks += pod.warnings
@@ -219,9 +214,11 @@ def _read_states(raw: Raw, watched: Watched) -> States:
     facts = parse_node_facts(raw["node-facts.txt"])
     allocatable = {"cpu": facts.cpus, "memory": f"{facts.memory_kib}Ki"}
     ends_s = {(name, pod.created_s): pod.end_s for run in watched.runs for name, pod in run.items()}
+    containers = [item for run in watched.runs for pod in run.values() for item in pod.containers.values()]
+    failed_probes = find_failed_probes([event for container in containers for event in container.events])
     states = {}
     for file in (file for file in raw if file.startswith("pods-")):
-        state = read_state(raw[file])
+        state = read_state(raw[file], failed_probes=failed_probes)
         end_s = max((ends_s.get((name, pod.created_s), 0.0) for name, pod in state.pods.items()), default=0.0)
         states[file] = replace(state, allocatable=allocatable, time_s=end_s)
     return states

@@ -16,6 +16,7 @@ from lab.runner.claim_check import list_warnings
 from lab.stages import by_name
 from lab.stages.common.cluster_state import read_state
 from lab.workload_stages.steps.states import is_short_of_disk
+from tests.claims.stand_ins.measured import KEPT_CLUSTER, format_steps
 from tests.helpers.replicated_workloads import build_deployment, build_quota, load
 
 STAGE = by_name["steps"]
@@ -48,12 +49,6 @@ def build_object(api_version, kind, name, **spec):
 
 def set_fields(workload, **fields):
     return workload | {"spec": workload["spec"] | fields}
-
-
-def format_steps(*actions):
-    """Name the steps a, b, c and so on."""
-    steps = [f'{{ name = "{name}", {action} }}' for name, action in zip("abcd", actions, strict=False)]
-    return f"steps = [{', '.join(steps)}]\n"
 
 
 def build_claim(expression):
@@ -114,7 +109,7 @@ def doubt(tmp_path):
 )
 def test_the_end_of_a_replaced_pod_stays_a_fact(doubt, expression, is_decided):
     reason = doubt(expression, [build_deployment("web")], pods={"b.web": EVICTED})
-    assert ("another pod of web" in reason and "lab try --keep" in reason) == is_decided
+    assert ("another pod of web" in reason and KEPT_CLUSTER in reason) == is_decided
 
 
 @pytest.mark.parametrize(

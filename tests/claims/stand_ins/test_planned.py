@@ -64,6 +64,7 @@ AS_USER = {"securityContext": {"runAsUser": 999}}
 ABSENT = {"envFrom": [{"secretRef": {"name": "absent"}}]}
 EPHEMERAL = {"volumes": [{"name": "data", "ephemeral": {"volumeClaimTemplate": {"spec": {}}}}]}
 CLAIM = {"volumes": [{"name": "data", "persistentVolumeClaim": {"claimName": "data"}}]}
+PROVIDED = [{"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": "data"}, "spec": {}}]
 KATA = {"kind": "RuntimeClass", "metadata": {"name": "kata"}, "handler": "kata"}
 ACCOUNT = {"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": "shop"}}
 EXAMPLES = {
@@ -85,14 +86,14 @@ EXAMPLES = {
     "devices": (f"{WEB}.phase", {"container": GPU}),
     "device quota": ("steps.a.preempted", {"container": GPU, "objects": [QUOTA]}),
     "new volumes": (OUTPUT, {"container": MOUNT | AS_USER, "spec": EPHEMERAL, "cases": REAL}),
-    "persistent volumes": (OUTPUT, {"container": MOUNT | AS_USER, "spec": CLAIM, "cases": REAL}),
+    "persistent volumes": (OUTPUT, {"container": MOUNT | AS_USER, "spec": CLAIM, "objects": PROVIDED, "cases": REAL}),
     "missing objects": (f"{WEB}.phase", {"container": ABSENT, "cases": REAL}),
 }
 """For every row that decides something: a value that it decides, and a pod to which it applies."""
 OF_FAILURES = {
     "API server": {"spec": {"serviceAccountName": "shop"}, "objects": [ACCOUNT]},
     "Services and DNS": {"container": {"args": ["postgres://db/shop"]}},
-    "persistent volumes": {"container": MOUNT, "spec": CLAIM},
+    "persistent volumes": {"container": MOUNT, "spec": CLAIM, "objects": PROVIDED},
 }
 """The rows that decide only a failure of a real image, each with a pod to which it applies."""
 
@@ -192,7 +193,8 @@ def test_every_declared_value_is_one_that_a_stage_measures():
         for decision in row.decides:
             declared.update(decision.values)
     # These stand for several measured values.
-    assert declared - measured == {"pod.address", "pod.node_room", "pod.quota_room", "step.shortage"}
+    derived = {"pod.address", "pod.node_room", "pod.quota_room", "step.shortage", "container.len(oom_kills)"}
+    assert declared - measured == derived
 
 
 @pytest.mark.parametrize(
@@ -356,13 +358,18 @@ def test_a_claim_template_decides_an_exit_only_if_it_differs_from_an_empty_dir(w
     assert bool(warning) == bool(action)
 
 
-@pytest.mark.parametrize("volumes", [EPHEMERAL, CLAIM])
 @pytest.mark.parametrize(
-    ("state", "is_decided"),
-    [(PodState(), False), (PodState(has_failed_command=True), True), (PodState(is_recreated=True), True)],
+    ("volumes", "state", "is_decided"),
+    [
+        (CLAIM, PodState(), False),
+        (CLAIM, PodState(has_failed_command=True), True),
+        (CLAIM, PodState(is_recreated=True), True),
+        (EPHEMERAL, PodState(has_failed_command=True), False),
+        (EPHEMERAL, PodState(is_recreated=True), True),
+    ],
 )
 def test_a_replaced_volume_decides_a_command_that_fails_or_may_miss_data(warn, tmp_path, volumes, state, is_decided):
-    assert warn(OUTPUT, container=MOUNT, spec=volumes, cases=REAL) == ""
+    assert warn(OUTPUT, container=MOUNT, spec=volumes, objects=PROVIDED, cases=REAL) == ""
 
     planned = plan_stand_ins(by_name["steps"], read_experiment(tmp_path), has_article_threshold=False)
     measured = replace(planned, read_states=lambda: {"inside": ClusterState(pods={"web": state})})
@@ -370,7 +377,7 @@ def test_a_replaced_volume_decides_a_command_that_fails_or_may_miss_data(warn, t
 
 
 def test_the_config_map_of_the_token_is_not_a_lost_object(warn, tmp_path):
-    warn("True", container=MOUNT, spec=CLAIM)
+    warn("True", container=MOUNT, spec=CLAIM, objects=PROVIDED)
     planned = plan_stand_ins(by_name["steps"], read_experiment(tmp_path), has_article_threshold=False)
     token = {"name": "kube-api-access", "projected": {"sources": [{"configMap": {"name": "kube-root-ca.crt"}}]}}
     planned.pods["web"].original["volumes"].append(token)
@@ -468,7 +475,7 @@ def test_the_remedy_names_what_the_plan_would_refuse_beside_real_images(warn):
     cases = "[stages]\nclass = {}\nsteps = {}\n[cases.other]\nmemory_mib = 5\n"
     warning = warn(f"{WEB}.restarts", cases=cases, **SERVER)
     assert "in an experiment of its own with only the steps or watch stage, and without loads" in warning
-    assert "only a cluster can tell" in warn(f"{WEB}.restarts", spec={"hostPID": True}, **SERVER)
+    assert "lab try manifests/ --keep" in warn(f"{WEB}.restarts", spec={"hostPID": True}, **SERVER)
 
 
 def test_no_program_decides_an_unschedulable_pod(warn):

@@ -1,0 +1,58 @@
+"""What the `restartPolicy: Never` and the `hostNetwork` that the lab adds to a pod decide."""
+
+import pytest
+
+from tests.claims.stand_ins.measured import build_object, explain, format_steps
+
+LEAK = (
+    format_steps('apply = "web"', 'wait = "30 s"', 'delete = "web"', 'wait = "5 s"') + "[cases.web]\nmemory_mib = 99\n"
+)
+KILLS = "steps.b.pods.web.containers.app.oom_kills"
+LABEL = 'patch = { object = "namespace/lab", body = {} }'
+HEADING = 'Warning: existing pods in namespace "lab" violate the new PodSecurity enforce level "baseline:latest"\n'
+
+
+def build_pod(name="web", **spec):
+    container = {"name": "app", "image": "any", "resources": {"limits": {"memory": "48Mi"}}}
+    return build_object("Pod", name, spec={"containers": [container], "terminationGracePeriodSeconds": 1, **spec})
+
+
+@pytest.mark.parametrize(
+    ("expression", "is_decided"),
+    [
+        ("'web' in steps.a.killed", False),
+        ("'web' in steps.b.killed", True),
+        ("'web/app' not in steps.b.killed_containers", True),
+        ("steps.b.killed == []", True),
+        ("'other' not in steps.b.killed", False),
+        ("steps.c.killed == [] and steps.d.killed == []", False),
+        (f"{KILLS} >= 2", True),
+        (f"{KILLS} == 1", True),
+        (f"{KILLS} >= 1", False),
+    ],
+)
+def test_never_decides_further_kills_until_the_pod_is_deleted(tmp_path, expression, is_decided):
+    assert ("restartPolicy: Never" in explain(tmp_path, expression, [build_pod()], LEAK)) == is_decided
+    assert explain(tmp_path, expression, [build_pod(restartPolicy="Never")], LEAK) == ""
+
+
+@pytest.mark.parametrize(
+    ("line", "spec", "is_decided"),
+    [
+        ("web: host namespaces", {}, True),
+        ("agent (and 1 other pod): host namespaces", {}, True),
+        ("agent: host namespaces", {}, False),
+        ("web: host namespaces, privileged", {}, False),
+        ("web: host namespaces", {"hostPID": True}, False),
+        ("web: privileged", {}, False),
+    ],
+)
+def test_the_host_network_decides_a_warning_that_lists_nothing_else(tmp_path, line, spec, is_decided):
+    objects = [build_pod(**spec), build_pod("agent", hostNetwork=True)]
+    cases = format_steps('apply = ["web", "agent"]', LABEL)
+    message = f"{HEADING}Warning: {line}\nnamespace/lab patched"
+
+    reason = explain(tmp_path, "'violate' in steps.b.message", objects, cases, message=message)
+
+    assert "gives web the node's network" in reason if is_decided else reason == ""
+    assert explain(tmp_path, "steps.b.answer == 'accepted'", objects, cases, message=message) == ""
