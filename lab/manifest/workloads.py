@@ -14,7 +14,8 @@ NAMESPACED_KINDS = ("LimitRange", "ResourceQuota")
 CONFIG_KINDS = ("ConfigMap", "Secret")
 SERVICE = "Service"
 NETWORK_POLICY = "NetworkPolicy"
-PROGRAM_KINDS = (*CONFIG_KINDS, SERVICE, NETWORK_POLICY)
+VOLUME_CLAIM = "PersistentVolumeClaim"
+PROGRAM_KINDS = (*CONFIG_KINDS, SERVICE, NETWORK_POLICY, VOLUME_CLAIM)
 """The objects of a pod's namespace that matter only to its own program."""
 ACCOUNT = "ServiceAccount"
 CLUSTER_KINDS = ("RuntimeClass", "PriorityClass")

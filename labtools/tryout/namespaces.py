@@ -12,6 +12,7 @@ from lab.manifest.workloads import (
     CONFIG_KINDS,
     NETWORK_POLICY,
     SERVICE,
+    VOLUME_CLAIM,
     Object,
     Workload,
     get_mapping,
@@ -110,7 +111,7 @@ def _select_objects(workloads: Sequence[Workload]) -> list[list[Object]]:
     def is_needed(obj: Object) -> bool:
         if obj["kind"] in CONFIG_KINDS:
             return (obj["kind"], get_name(obj)) in used
-        return obj["kind"] not in (*ADMITTING, ACCOUNT, AUTOSCALER, NETWORK_POLICY)
+        return obj["kind"] not in (*ADMITTING, ACCOUNT, AUTOSCALER, NETWORK_POLICY, VOLUME_CLAIM)
 
     return [list(filter(is_needed, workload.context)) for workload in workloads]
 

@@ -3,9 +3,8 @@
 import re
 from collections.abc import Iterator, Sequence
 
-from lab.core.texts import decode_base64
 from lab.experiment.services import selects
-from lab.experiment.substitution.needs import find_references
+from lab.experiment.substitution.needs import join_command, list_settings
 from lab.manifest import selectors
 from lab.manifest.workloads import (
     CONFIG_KINDS,
@@ -23,7 +22,7 @@ from lab.manifest.workloads import (
 def list_blocking(workload: Workload, workloads: Sequence[Workload]) -> list[ContextObject]:
     """Return the policies that restrict a pod's egress, or the ingress of another pod whose Service it names."""
     policies = _list_restricting(workload, "Egress")
-    text = "\n".join(_iter_settings(workload))
+    text = join_settings(workload)
     for other in workloads:
         if other is not workload and any(_is_named(host, text) for host in _iter_hosts(other, workload)):
             policies += _list_restricting(other, "Ingress")
@@ -63,17 +62,13 @@ def _iter_hosts(server: Workload, client: Workload) -> Iterator[str]:
             yield f"{service.name}.{server.namespace}" if is_remote else service.name
 
 
-def _iter_settings(workload: Workload) -> Iterator[str]:
-    """Yield the commands and variables of a pod, and the values of its ConfigMaps and Secrets."""
+def join_settings(workload: Workload) -> str:
+    """Return the commands and variables of a pod, and the values of its ConfigMaps and Secrets, line by line."""
+    objects = {(obj["kind"], obj.name): obj for obj in workload.get_context(*CONFIG_KINDS)}
+    lines = []
     for container in list_containers(workload.spec):
-        yield from (*selectors.list_texts(container, "command"), *selectors.list_texts(container, "args"))
-        yield from (str(variable.get("value", "")) for variable in list_mappings(container, "env"))
-    used = {(kind, name) for kind, name, _ in find_references(workload.spec)}
-    for obj in workload.get_context(*CONFIG_KINDS):
-        if (obj["kind"], obj.name) in used:
-            yield from map(str, get_mapping(obj, "stringData").values())
-            for value in map(str, get_mapping(obj, "data").values()):
-                yield (decode_base64(value) or b"").decode(errors="replace") if obj["kind"] == "Secret" else value
+        lines += [join_command(container), *list_settings(container, workload.spec, objects)]
+    return "\n".join(lines)
 
 
 def _is_named(host: str, text: str) -> bool:

@@ -79,9 +79,7 @@ def test_a_replaced_volume_can_explain_an_eviction_for_ephemeral_storage(limits,
 @pytest.mark.parametrize(
     ("row", "names", "cause"),
     [
-        ("hosts", ["db"], "the input lacks the host db"),
         ("no-services", [], "the node had no Services or DNS"),
-        ("api-access", ["ServiceAccount web"], "it could not reach the API server"),
         ("persistent-volumes", ["data"], "an emptyDir replaced its volume data"),
     ],
 )
@@ -93,7 +91,9 @@ def test_what_a_program_may_need_leaves_only_its_failure_open(show, row, names, 
     assert show("preloaded", {row: names})[0] == 1
 
 
-@pytest.mark.parametrize("row", ["new-volumes", "service-account", "priority-class", "placement", "security-profiles"])
+@pytest.mark.parametrize(
+    "row", ["new-volumes", "service-account", "priority-class", "placement", "security-profiles", "hosts", "api-access"]
+)
 def test_other_stand_ins_change_no_outcome(show, row):
     assert [show(name, {row: ["any"]})[0] for name in (READY, ERROR_EXIT)] == [0, 1]
 
@@ -120,6 +120,63 @@ def load(folder, *objects, command="wget http://db:5432/"):
     (folder / "pods.yaml").write_text(yaml.safe_dump_all(documents))
     (folder / "others.yaml").write_text(yaml.safe_dump_all(objects))
     return load_workloads(str(folder), Watch.context_kinds)
+
+
+def list_causes(workloads, *lines, cause=Cause.ERROR_EXIT):
+    """Return why the outcome of the first workload is open, if its container fails with these lines in its log."""
+    pod = read_pod(ERROR_EXIT)
+    containers = {name: replace(container, tail=lines) for name, container in pod.containers.items()}
+    seen = Assessment(Outcome.FAILED, (Indication(cause, "app"),))
+    return [item.cause for item in list_deciding(replace(pod, containers=containers), seen, workloads[0], workloads)]
+
+
+@pytest.mark.parametrize(
+    ("line", "missed"),
+    [
+        ("wget: bad address 'orders:8080'", "could not find a host"),
+        ("lookup db-1.db on 10.96.0.10:53: no such host", "could not find a host"),
+        ("dial tcp 10.96.0.1:443: connect: connection refused", "could not reach the API server"),
+        ("wget: bad address 'db:5432'", ""),
+        ("KUBERNETES_SERVICE_HOST=10.96.0.1", ""),
+        ("unknown flag --prot, see https://docs.example.com/", ""),
+    ],
+)
+def test_only_a_line_of_the_log_blames_a_host_or_the_api_server(tmp_path, line, missed):
+    workloads = load(tmp_path)
+
+    assert list_causes(workloads, line, "exiting") == ([f'container app {missed}: "{line}"'] if missed else [])
+    assert list_causes(workloads, line, cause=Cause.START_ERROR) == []
+
+
+def test_the_hosts_that_a_failed_pod_names_stay_a_remark(show):
+    code, screen = show(ERROR_EXIT, {"hosts": ["docs.example.com"]})
+    assert (code, "Services and DNS (docs.example.com)" in screen) == (1, True)
+
+
+@pytest.mark.parametrize(("command", "is_open"), [("nc cache 6379", True), ("nc db 5432", False), ("ls /cache", False)])
+def test_a_service_without_pods_leaves_the_failure_of_its_client_open(tmp_path, command, is_open):
+    workloads = load(tmp_path, build_object("Service", "cache", spec={"selector": {"app": "cache"}}), command=command)
+    assert list_causes(workloads) == ["it names the Service cache, which selects no pod of the input"] * is_open
+
+
+@pytest.mark.parametrize(("name", "is_missing"), [("uploads", False), ("upload", True), ("data-db-0", False)])
+def test_a_missing_claim_leaves_even_a_success_open(tmp_path, name, is_missing):
+    template = {"spec": {"containers": [{"name": "app"}]}}
+    volumes = [{"name": "files", "persistentVolumeClaim": {"claimName": name}}]
+    stateful_set = {"template": template, "volumeClaimTemplates": [{"metadata": {"name": "data"}}]}
+    documents = [
+        build_object("Pod", "web", spec={**template["spec"], "volumes": volumes}),
+        build_object("StatefulSet", "db", spec=stateful_set) | {"apiVersion": "apps/v1"},
+        build_object("PersistentVolumeClaim", "uploads"),
+    ]
+    (tmp_path / "all.yaml").write_text(yaml.safe_dump_all(documents))
+    workloads = load_workloads(str(tmp_path), Watch.context_kinds)
+
+    causes = [list_deciding(read_pod(READY), Assessment(Outcome.READY), item, workloads) for item in workloads]
+
+    assert [item.cause for item in causes[0]] == ["the input lacks PersistentVolumeClaim upload"] * is_missing
+    assert causes[1] == []
+    assert namespaces.assign(workloads)[0].objects == []
 
 
 def list_blocked(workloads):
