@@ -34,7 +34,7 @@ class SampleList(list[SampleValue]):
         '6 MiB to max (3 samples)'
         """
         numbers = sorted(value for value in self if isinstance(value, int | float))
-        ordered = [*numbers, *(value for value in self if isinstance(value, str))]
+        ordered: list[float | str] = [*numbers, *(value for value in self if isinstance(value, str))]
         ends = dict.fromkeys(map(format_sample, ordered[:1] + ordered[-1:]))
         details = ", ".join(filter(None, [count(len(self), "sample"), self.caveat]))
         return f"{' to '.join(ends) or 'nothing'} ({details})"

@@ -280,5 +280,6 @@ def read_inside(cluster, stdin, request):
 @responds_to(r"python3 (?:-B )?\S+/(?:pod_cgroups|pod_logs|pod_signal|oci_image)\.py.*")
 @responds_to(r"nft -f -|timeout 2 busybox nslookup .*")
 @responds_to(r"systemd-run .*/pod_watch\.py")
+@responds_to(r"systemd-run .*/pod_memory\.py .*|systemctl stop lab-samples|sh -c .* /run/lab-samples/\S+")
 def succeed(cluster, stdin):
     """These requests change nothing that the lab waits for, and it decides nothing by their output."""

@@ -191,6 +191,7 @@ SCENARIOS = {
     ),
     "step-upgrade-gate": run_steps(START, '{ name = "gate", upgrade = { apiserver = "MemoryQoS=true" } }'),
     "step-files-and-writes": run_steps(START, cases='cases.web.write_mib = 1\nstages.steps.files = "pids.max"'),
+    "step-samples": run_steps(START, '{ name = "wait", wait = "2 s" }', cases="stages.steps.sample = true"),
     "step-exec": run_steps(
         START,
         '{ name = "container", exec = { pod = "web", command = "echo 1 > /tmp/file" } }',
