@@ -252,7 +252,8 @@ class _SampleRecord(ViewRecord):
         return _SampleRecord(self._keys, SampleList(part, self._raw.caveat), self._trace, path)
 
     def __iter__(self) -> Iterator[Any]:
-        return iter(self.unwrap())
+        values: list[Any] = self.unwrap()
+        return iter(values)
 
     def __len__(self) -> int:
         return len(self.unwrap())
