@@ -42,8 +42,14 @@ AREAS = {
         ["tests/results", "tests/core/test_model.py"],
     ),
     "choice": (
-        {f"lab.results.{name}": ["*"] for name in ("choice", "grid", "reference", "importing")},
-        ["tests/results/test_choice.py", "tests/results/test_grid.py", "tests/results/test_identity.py"],
+        {f"lab.results.{name}": ["*"] for name in ("choice", "grid", "reference", "importing", "pool", "blame")},
+        [
+            "tests/results/test_choice.py",
+            "tests/results/test_grid.py",
+            "tests/results/test_identity.py",
+            "tests/results/test_blame.py",
+            "tests/cli/run/test_repeated_attempts.py",
+        ],
     ),
     "responses": (
         {f"lab.responses.{name}": ["*"] for name in ("differences", "noise", "outcomes", "paths")},

@@ -24,7 +24,7 @@ from hypothesis.stateful import RuleBasedStateMachine, initialize, rule, run_sta
 from lab import stages
 from lab.cli.experiments import plan_run
 from lab.cli.main import main
-from lab.core.model import EXIT_OK, EXIT_RESULTS, Interrupted
+from lab.core.model import EXIT_FALSIFIED, EXIT_OK, EXIT_RESULTS, Interrupted
 from lab.release_check.claims import compare_claims
 from lab.release_check.jobs import plan_jobs
 from lab.report.junit import REFERENCE_NOTE
@@ -38,7 +38,7 @@ VERSIONS = ("v1.37.1", "v1.37.2")
 SHIPPED_RUN = "20261226T085727Z-3cb5"
 """A run that release 0.7.1 shipped beside the user's attempts."""
 SERIAL = re.compile(r"Serial(\d+)")
-ANY_CLASS = CLAIM.replace("== 'Burstable'", "!= 'BestEffort'").replace("!= 'Burstable'", "== 'BestEffort'")
+ANY_CLASS = CLAIM.replace(" == 'Burstable'", "[:3] != 'Bad'").replace(" != 'Burstable'", "[:3] == 'Bad'")
 GIT = {
     "PATH": os.environ["PATH"],
     "GIT_CONFIG_NOSYSTEM": "1",
@@ -74,6 +74,8 @@ class Measured:
     reps: int
     request: str
     is_reference: bool = False
+    is_bad: bool = False
+    """Whether it falsifies the claim."""
 
     @property
     def inputs(self):
@@ -123,6 +125,33 @@ def predict(stored, request):
     return shown
 
 
+def list_repetitions(newest, stored):
+    """Return all attempts that count together with one, which may differ in their repetitions."""
+
+    def identify(attempt):
+        return attempt.engine, attempt.version, attempt.request, attempt.is_reference
+
+    return [attempt for attempt in stored if identify(attempt) == identify(newest)]
+
+
+def select_shown(newest, stored):
+    same = [attempt for attempt in list_repetitions(newest, stored) if attempt.reps == newest.reps]
+    return max(same, key=lambda attempt: (attempt.is_bad, attempt.serial))
+
+
+def select_quoted(shown, stored):
+    """Return the attempt whose value the verdict quotes."""
+    bad = [attempt for attempt in list_repetitions(shown, stored) if attempt.is_bad]
+    return max(bad, key=lambda attempt: attempt.serial) if bad and not shown.is_bad else shown
+
+
+def format_count(shown, stored):
+    repetitions = list_repetitions(shown, stored)
+    bad = sum(attempt.is_bad for attempt in repetitions)
+    text = f"falsified in {bad}" if bad else f"held in {len(repetitions)}"
+    return f"{text} of {len(repetitions)} attempts" if len(repetitions) > 1 else ""
+
+
 def shell(script, folder):
     result = subprocess.run(["sh", "-ec", script], cwd=folder, env=GIT, capture_output=True, text=True, timeout=120)
     assert result.returncode == 0, result.stdout + result.stderr
@@ -164,13 +193,13 @@ class Team(RuleBasedStateMachine):
         code = main([str(argument) for argument in arguments])
         return code, self.capfd.readouterr().out
 
-    def run(self, folder, version, engine, reps, *flags):
+    def run(self, folder, version, engine, reps, *flags, is_bad=False):
         serial = next(self.serials)
         self.node.engine_name = engine
-        self.node.texts["pods.json"] = TEXTS["pods.json"].replace('"Burstable"', f'"Serial{serial}"')
+        self.node.texts["pods.json"] = TEXTS["pods.json"].replace('"Burstable"', f'"{"Bad" * is_bad}Serial{serial}"')
         flags += ("--distro", "k3s" if engine == "droplet" else "upstream")
         code, _ = self.lab("run", folder, "--versions", version, "--stages", "class", "--reps", reps, *flags)
-        return code, Measured(serial, engine, version, reps, read_request(folder))
+        return code, Measured(serial, engine, version, reps, read_request(folder), is_bad=is_bad)
 
     def list_all(self, person):
         return self.stored[person] | self.releases[self.installed[person]]
@@ -205,11 +234,17 @@ class Team(RuleBasedStateMachine):
             path.rename(path.with_name("0001"))
         return {replace(shipped, is_reference=True), user_attempt}
 
-    @rule(person=people, version=versions, engine=engines, reps=repetitions)
-    def measure(self, person, version, engine, reps):
-        code, attempt = self.run(self.root / person, version, engine, reps)
+    @rule(person=people, version=versions, engine=engines, reps=repetitions, is_bad=st.booleans())
+    def measure(self, person, version, engine, reps, is_bad=False):
+        code, attempt = self.run(self.root / person, version, engine, reps, is_bad=is_bad)
         self.stored[person].add(attempt)
-        assert code == (EXIT_OK if self.check(person) else EXIT_RESULTS)
+        own_code = EXIT_FALSIFIED if is_bad else EXIT_OK
+        assert code == (own_code if self.check(person) else EXIT_RESULTS)
+
+    @rule(person=people, version=versions, reps=repetitions)
+    def repeat_after_counterexample(self, person, version, reps):
+        self.measure(person, version, "none", reps, is_bad=True)
+        self.measure(person, version, "none", 3)
 
     @rule(person=people)
     def edit(self, person):
@@ -371,29 +406,35 @@ class Team(RuleBasedStateMachine):
         if shown is None:
             assert self.lab("summary", folder)[0] == EXIT_RESULTS
             return False
+        shown = [select_shown(newest, stored) for newest in shown]
         marks = {attempt.serial: attempt.is_reference for attempt in shown}
-        self.check_summary(folder, marks, shown)
+        self.check_summary(folder, shown, stored)
         self.check_export(folder, marks)
         self.check_diff(folder, shown)
         measured = choose_own([attempt for attempt in stored if attempt.reps == 3], read_request(folder))
-        self.check_missing(folder, measured)
+        measured = [select_shown(newest, stored) for newest in measured]
+        self.check_missing(folder, measured, stored)
         self.check_experiments(folder, shown, measured)
         assert read_files(folder / "results/_reference") == reference
         return True
 
-    def check_summary(self, folder, marks, shown):
+    def check_summary(self, folder, shown, stored):
         """The verdict of an outdated attempt is UNKNOWN, and quotes no value."""
         request = read_request(folder)
-        verdicts = [
-            (attempt.serial, attempt.is_reference) if attempt.request == request else (attempt.is_reference,)
-            for attempt in shown
-        ]
+        current = [attempt for attempt in shown if attempt.request == request]
+        quoted = [select_quoted(attempt, stored) for attempt in current]
+        marks = {attempt.serial: attempt.is_reference for attempt in (*shown, *quoted)}
+        verdicts = [(attempt.serial, attempt.is_reference) for attempt in quoted]
+        verdicts += [(attempt.is_reference,) for attempt in shown if attempt not in current]
         page = self.root / "page.html"
         junit = self.root / "junit.xml"
         code, out = self.lab("summary", folder, "--json", "--html", page, "--junit", junit)
         assert code == EXIT_OK
         judgements = [(*find_serials(judgement["reason"]), judgement["reference"]) for judgement in json.loads(out)]
         assert sorted(judgements) == sorted(verdicts)
+        counts = [format_count(attempt, stored) for attempt in current]
+        assert sorted(re.findall(r"\w+ in \d+ of \d+ attempts", out)) == sorted(filter(None, counts))
+        assert out.count('"FALSIFIED"') == sum(attempt.is_bad for attempt in quoted)
         assert judgements[0][-1] == shown[0].is_reference
         texts = [
             element.text or element.get("message") for element in ElementTree.parse(junit).iterfind(".//testcase/*")
@@ -408,7 +449,7 @@ class Team(RuleBasedStateMachine):
     def check_export(self, folder, marks):
         assert self.lab("export", self.root / "all.csv", "--experiment", folder)[0] == EXIT_OK
         rows = csv.DictReader((self.root / "all.csv").read_text().splitlines())
-        marked = [row for row in rows if SERIAL.fullmatch(row["value"])]
+        marked = [row for row in rows if re.fullmatch(r"(Bad)?Serial\d+", row["value"])]
         assert {(*find_serials(row["value"]), row.get("reference") == "true") for row in marked} == marks.items()
 
     def check_diff(self, folder, shown):
@@ -421,7 +462,7 @@ class Team(RuleBasedStateMachine):
             assert attempt.is_reference == candidates[0].is_reference
             assert {tuple(row["reference"]) for row in json.loads(out)["values"]} == {(attempt.is_reference,) * 2}
 
-    def check_missing(self, folder, shown):
+    def check_missing(self, folder, shown, stored):
         self.node.engine_name = "none"
         wanted = (3, read_request(folder))
         reusable = [attempt for attempt in shown if attempt.engine == "none" and attempt.inputs == wanted]
@@ -429,9 +470,11 @@ class Team(RuleBasedStateMachine):
         _, out = self.lab("plan", *flags, "--versions", ",".join(VERSIONS))
         assert set(json.loads(out)["cells"]) == set(VERSIONS) - {attempt.version for attempt in reusable}
         if reusable:
-            _, out = self.lab("run", *flags, "--versions", ",".join(attempt.version for attempt in reusable))
+            code, out = self.lab("run", *flags, "--versions", ",".join(attempt.version for attempt in reusable))
             judgements = {(*find_serials(judgement["reason"]), judgement["reference"]) for judgement in json.loads(out)}
-            assert judgements == {(attempt.serial, attempt.is_reference) for attempt in reusable}
+            quoted = [select_quoted(attempt, stored) for attempt in reusable]
+            assert judgements == {(attempt.serial, attempt.is_reference) for attempt in quoted}
+            assert code == (EXIT_FALSIFIED if any(attempt.is_bad for attempt in quoted) else EXIT_OK)
 
     def check_experiments(self, folder, shown, measured):
         """`make experiments` puts the user's own attempt beside the most comparable one of the earlier version."""
@@ -509,6 +552,16 @@ def test_one_version_with_fewer_repetitions_replaces_no_table(team):
     team.measure("bob", VERSIONS[0], "none", 1)
 
     assert {attempt.reps for attempt in predict(team.stored["bob"], "100m")} == {3}
+
+
+def test_a_colleague_gets_the_counterexample_of_a_trial(team):
+    team.measure("ann", VERSIONS[0], "none", 1, is_bad=True)
+    team.add("bob")
+    team.repeat_after_counterexample("bob", VERSIONS[1], 3)
+
+    newest = predict(team.stored["bob"], "100m")
+    counts = [format_count(attempt, team.stored["bob"]) for attempt in newest]
+    assert counts == ["falsified in 1 of 2 attempts", "falsified in 1 of 3 attempts"]
 
 
 @pytest.mark.hypothesis

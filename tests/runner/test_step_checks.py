@@ -6,6 +6,7 @@ from unittest.mock import Mock
 import pytest
 
 from lab.claims.language import parse_claims
+from lab.core.blame import Blame
 from lab.core.model import ComponentExit, ConnectionLost, Interrupted, LabError, NodeFault, WaitTimeout
 from lab.nodes.contract import Node
 from lab.nodes.remote.host import RemoteHost
@@ -89,7 +90,7 @@ def test_only_the_earlier_steps_are_judged_and_the_stage_is_still_missing(scene,
     assert list_verdicts(reading) == ONLY_EARLIER
     assert reading.problem == str(error)
     assert not reading.is_complete
-    assert not reading.would_fail_again
+    assert reading.blame is Blame.CONNECTION
 
 
 def test_an_exit_may_first_show_as_a_timeout(scene):

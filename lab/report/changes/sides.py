@@ -10,6 +10,7 @@ from lab.claims import expressions
 from lab.core.model import Cell
 from lab.parsers.raw_lines import RawLine
 from lab.report.analysis import SIGNS, Analysis
+from lab.report.effect_values import read_effect
 from lab.report.published import Key, Point, read_published
 from lab.report.versions import REFERENCE
 from lab.results.contrast import get_parameters
@@ -186,7 +187,8 @@ def _collect_effects(cell: Cell, analyses: Sequence[Analysis]) -> dict[str, Effe
             continue
         shown = {claim.effect.label: claim.effect.show for claim in analysis.claims if claim.effect}
         for row in analysis.effects([cell]):
-            text, good = row.texts[0]
+            # The effect is that of the attempt whose values are compared.
+            text, good = read_effect(row.claim, analysis.index_attempts(row.stage)[cell.name].shown)
             times = _list_times(shown[row.label])
             effects[row.label] = EffectValue(text, good, row.stage, analysis.group.is_reference, times)
     return effects

@@ -71,6 +71,6 @@ def test_an_attempt_is_repeated_once_the_files_end_its_doubt(folder, line, is_en
 
     reading = read_attempt(folder)
 
-    assert reading.has_ended_doubt == is_ended
+    assert [judgement.claim for judgement in reading.judgements if not judgement.counts] == ["not-restarted"] * is_ended
     # The attempt was measured without that assumption.
     assert sum(bool(judgement.stand_in) for judgement in reading.judgements) == 2

@@ -34,10 +34,11 @@ def scripts(experiment):
 def test_one_version_again_keeps_the_other_and_shows_the_previous_value(measured, node, capfd):
     node.texts_by_version["v1.37.2"] = UNFIXED_TEXTS
     output = lab(capfd, *RUN, "v1.37.2", code=EXIT_FALSIFIED)
-    assert "Its class Burstable BestEffort * * From this run" in output
+    both = "BestEffort (1 of 2) or Burstable (1 of 2)"
+    assert f"Its class Burstable {both} * * Includes this run" in output
     assert "Its class: BestEffort on v1.37.2, was Burstable." in output
-    assert "Its class Burstable * BestEffort * From this run" in lab(capfd, *RUN, "v1.37.1", code=EXIT_OK)
-    assert "Its class Burstable BestEffort Verdict" in lab(capfd, "summary")
+    assert f"Its class Burstable * {both} * Includes this run" in lab(capfd, *RUN, "v1.37.1", code=EXIT_OK)
+    assert f"Its class Burstable {both} Verdict" in lab(capfd, "summary")
 
 
 @pytest.mark.exhaustive
@@ -116,4 +117,4 @@ def test_the_summary_asks_for_a_commit_before_a_new_claim_is_measured(experiment
 def test_a_lost_repetition_says_that_the_earlier_result_counts(measured, node, capfd):
     node.fails = NodeError("no boot")
     output = lab(capfd, *RUN, "v1.37.1", code=EXIT_NODE)
-    assert "still count for v1.37.1: class. To replace them anyway, run: lab run --versions v1.37.1" in output
+    assert "still count for v1.37.1: class. To add an attempt anyway, run: lab run --versions v1.37.1" in output
