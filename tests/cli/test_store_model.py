@@ -440,11 +440,10 @@ class Team(RuleBasedStateMachine):
             element.text or element.get("message") for element in ElementTree.parse(junit).iterfind(".//testcase/*")
         ]
         assert {(*find_serials(text), REFERENCE_NOTE in text) for text in texts} == set(verdicts)
+        # Once the user has measured, the reference appears only beside effects, of which this claim has none.
+        own = {serial for serial, is_reference in marks.items() if not is_reference}
         for report in (page, folder / "results/summary.md"):
-            text = report.read_text()
-            assert find_serials(text) == marks.keys()
-            user_section, _, _ = text.partition("Reference results that come with the lab")
-            assert find_serials(user_section) == {serial for serial, is_reference in marks.items() if not is_reference}
+            assert find_serials(report.read_text()) == (own or marks.keys())
 
     def check_export(self, folder, marks):
         assert self.lab("export", self.root / "all.csv", "--experiment", folder)[0] == EXIT_OK
