@@ -20,7 +20,7 @@ from lab.results.earlier.claim_ranges import list_earlier_ranges
 from lab.results.earlier.migration import find_prior_claims
 from lab.results.earlier.old_rules import add_caveats, read_with_rules
 from lab.results.identity.stored import read_unedited
-from lab.results.stand_ins import find_written, has_ended_doubt
+from lab.results.stand_ins import find_written, has_ended_doubt, plan_edited
 from lab.results.store import Attempt
 from lab.stages import by_name
 
@@ -128,7 +128,10 @@ def read(attempt: Attempt, claims: history.ClaimFile, experiment: Experiment | N
     provider = attempt.environment.must_agree.get("provider", "")
     raw = {**read_with_rules(attempt, partial(read_unedited, attempt, claims.path.parent)), PROVIDER: provider}
     written = partial(find_written, attempt, experiment)
-    judge_raw = partial(judge, stage, attempt.cell, claims=claims.claims, later=later, find_written=written)
+    edited = partial(plan_edited, attempt, experiment)
+    judge_raw = partial(
+        judge, stage, attempt.cell, claims=claims.claims, later=later, find_written=written, plan_edited=edited
+    )
     judged = judge_raw(raw)
     inquiry = Inquiry(stage=stage, raw=raw, judged=judged)
     judgements = []
