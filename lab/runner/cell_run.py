@@ -66,11 +66,7 @@ class CellRun:
         return all(allows_confinement(stage, experiment) for stage in self.stages)
 
     def should_keep_node(self) -> bool:
-        """Return whether the node should stay running after the run, as ``--keep`` asks.
-
-        After an error, the node stays unless ``--keep`` is ``never``. Without an error, the node stays only if
-        ``--keep`` is ``always`` and Kubernetes has been installed. Of several rounds, only the last keeps its node.
-        """
+        """Return whether ``--keep`` asks that the node stays running. Of several rounds, only the last keeps one."""
         if self.plan.keep == "never":
             return False
         if not has_received_signal() and needs_further_round(self.cell, self.plan, self.lab):

@@ -74,7 +74,6 @@ def _find_repository(folder: Path) -> Path:
 
 
 def _build_prepare_job(plan: Plan) -> dict[str, Any]:
-    """Return the job that fills the GitHub Actions cache with the node image, kernel and Kubernetes binaries."""
     versions = ",".join(dict.fromkeys(cell.version for cell in plan.cells))
     fetch = f"lab fetch {versions} --distro {plan.cells[0].distro} --to {ARTIFACTS}"
     tools = image.BUILD_TOOLS | kernel.TOOLS | network.TOOLS
@@ -127,7 +126,6 @@ def _build_measure_job(plan: Plan, argument: str) -> dict[str, Any]:
 
 
 def _build_join_job(results: Path, argument: str) -> dict[str, Any]:
-    """Return the last job of the workflow, which merges the results of all Kubernetes versions into one summary."""
     summary = shlex.quote(str(results / "summary.md"))
     return {
         "runs-on": GITHUB_RUNNER,

@@ -82,30 +82,21 @@ class Lab:
             self.log(f"{reading.cell.label}: {line}")
 
     def build_grid(self, stages: Sequence[Stage] | None = None) -> ResultGrid[Attempt]:
-        """Return the attempts, arranged by node type, Kubernetes version and stage.
-
-        If ``stages`` is given, the measurements of other stages are left out.
-        """
+        """Return the attempts, arranged by node type, Kubernetes version and stage."""
         if stages is None:
             return build_grid(self.store.attempts(), self.experiment, self.claims.stages, self.read)
         attempts = [attempt for stage in stages for attempt in self.store.attempts(stage=stage.name)]
         return build_grid(attempts, self.experiment, self.claims.stages, self.read)
 
     def compute_stamp(self, stage: Stage, cell: Cell, options: Options) -> Stamp:
-        """Return the stamp (the hashes of a measurement's inputs) that a stage would get if it ran now.
-
-        The inputs are the manifests, node scripts, options and container images.
-        """
+        """Return the stamp (the hashes of a measurement's inputs) that a stage would get if it ran now."""
         stamp = stage.stamp(self.experiment, self.scripts, options, cell.distro)
         images = self.preparation.fetch_images(self.experiment, {})
         digests = {f"image/{reference}": digest for reference, digest in images.digests.items()}
         return Stamp(inputs={**stamp.inputs, **digests})
 
     def identify_plan(self, stage: Stage, cell: Cell, options: Options) -> Identity:
-        """Return the conditions under which a stage would run now: its input hashes, and the node's type and setup.
-
-        The caller compares these with the conditions of an attempt, to see if that attempt is up to date.
-        """
+        """Return the conditions under which a stage would run now: its input hashes, and the node's type and setup."""
         stamp = self.compute_stamp(stage, cell, options)
         node = self.provider.describe_node()
         identity = identify_plan(stamp, node, self.experiment.edited_scripts, self.experiment.source_digest)
@@ -123,11 +114,7 @@ class Lab:
         )
 
     def fetch_images(self, plan: Plan) -> Images:
-        """Return the container images to load on a node.
-
-        These are the experiment's images, plus any that the user has asked for in order to work on the node after the
-        run.
-        """
+        """Return the container images to load on a node."""
         return self.preparation.fetch_images(self.experiment, plan.kept_images)
 
     def needs_addons(self, plan: Plan) -> bool:

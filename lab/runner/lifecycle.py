@@ -67,7 +67,6 @@ def measure_cell(cell: Cell, plan: Plan, lab: Lab, on_kept: Callable[[str], None
 
 @contextmanager
 def _create_and_delete_node(run: CellRun) -> Iterator[Node]:
-    """Create a node for the ``with`` block, and delete it afterwards unless ``run.is_kept`` has been set."""
     # The local provider announces the boot itself, with the size and the engine.
     run.show_status("install", "starting the node", is_announced=run.lab.provider.is_local)
     files = _gather_files(run)
@@ -117,7 +116,6 @@ def _compute_lifetime_s(run: CellRun) -> float:
 
 @contextmanager
 def _save_logs_on_failure(node: Node, run: CellRun) -> Iterator[None]:
-    """Write a bug report if the block raises an error or one of its stages fails."""
     errors = run.bug_report.errors
     try:
         yield
@@ -144,10 +142,7 @@ def _save_logs_on_failure(node: Node, run: CellRun) -> Iterator[None]:
 
 
 def _save_bug_report(node: Node, run: CellRun) -> None:
-    """Save the bug report if there are new errors.
-
-    If it cannot be written, only log a warning, so that the original error is not hidden.
-    """
+    """Save the bug report if there are new errors."""
     if not run.bug_report.has_unsaved_errors:
         return
     try:
@@ -217,7 +212,6 @@ def _install_kubernetes(node: Node, run: CellRun) -> None:
 
 
 def _start_services(run: CellRun) -> None:
-    """Start kube-proxy and CoreDNS if the experiment's pods use Services. If they cannot run, log a warning."""
     if not run.lab.experiment.uses_services:
         return
     cluster = run.get_cluster()

@@ -26,11 +26,7 @@ LOWEST_LIMIT = 3
 
 
 def assess_plan(plan: Plan, lab: Lab, *, with_reference: bool = False) -> list[Standing]:
-    """For each planned stage on each Kubernetes version, return whether a stored result exists and is up to date.
-
-    Each item has a state such as current, changed or missing. If ``with_reference`` is true, the results that ship with
-    the lab are considered as well as the user's own results.
-    """
+    """For each planned stage on each Kubernetes version, return whether a stored result exists and is up to date."""
     grid = lab.build_grid(plan.stages)
     standings = []
     for cell, stage in product(plan.cells, plan.stages):
@@ -77,15 +73,11 @@ def find_current(plan: Plan, lab: Lab) -> list[Reading]:
 
 
 def drop_measured(plan: Plan, reused: Sequence[Attempt]) -> Plan:
-    """Return the plan without the measurements that ``reused`` already provides.
-
-    For example, a reused measurement of ``cpu`` on v1.37.1 removes that stage for v1.37.1 only.
-    """
+    """Return the plan without the measurements that ``reused`` already provides."""
     return _drop_idle(replace(plan, reused=frozenset((attempt.cell, attempt.stage) for attempt in reused)))
 
 
 def _drop_idle(plan: Plan) -> Plan:
-    """Return a copy of the plan that omits versions with no stage left to run, and stages that no version needs."""
     cells = tuple(cell for cell in plan.cells if plan.select_stages(cell))
     needed = {stage.name for cell in cells for stage in plan.select_stages(cell)}
     return replace(plan, cells=cells, stages=tuple(stage for stage in plan.stages if stage.name in needed))

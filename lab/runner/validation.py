@@ -69,11 +69,7 @@ def require_releases(plan: Plan, lab: Lab) -> None:
 
 
 def _probe_unknown_releases(cell: Cell, plan: Plan, lab: Lab) -> dict[str, DownloadError]:
-    """Check that the Kubernetes releases of a run can be downloaded, and return any errors by version.
-
-    This covers the version of ``cell`` and any version to which the experiment upgrades the cluster. Releases that the
-    lab already knows to exist are skipped.
-    """
+    """Check that the Kubernetes releases of a run can be downloaded, and return any errors by version."""
     targets = [cell]
     if any(stage.name == "steps" for stage in plan.stages):
         targets += upgrade_path.list_targets(lab.experiment, cell)
@@ -112,7 +108,6 @@ def validate_settings(plan: Plan, lab: Lab, *, is_remote: bool = False) -> None:
 
 
 def _list_checks(plan: Plan, lab: Lab) -> list[Callable[[], object]]:
-    """Return the checks that apply to a plan, as functions that raise UsageError if they find a problem."""
     experiment = lab.experiment
     node = experiment.node if lab.provider.name == "local" else None
     checks: list[Callable[[], object]] = [
@@ -149,10 +144,7 @@ def _list_checks(plan: Plan, lab: Lab) -> list[Callable[[], object]]:
 
 
 def _check_locked_gates(cell: Cell, component: str, experiment: Experiment) -> None:
-    """Raise UsageError if the run would change a feature gate of ``component`` that Kubernetes locks to its default.
-
-    For the kubelet, the ``featureGates`` in the experiment's ``[kubelet]`` table are checked too.
-    """
+    """Raise UsageError if the run would change a feature gate of ``component`` that Kubernetes locks to its default."""
     configured = experiment.kubelet.get("featureGates") if component == "kubelet" else None
     effective = (configured if isinstance(configured, dict) else {}) | cell.select_gates(component)
     gates = [Gate(name=name, enabled=value) for name, value in effective.items() if isinstance(value, bool)]
@@ -229,7 +221,6 @@ def list_warnings(plan: Plan, lab: Lab) -> list[str]:
 
 
 def _list_all_stages(plan: Plan, lab: Lab) -> list[Stage]:
-    """Return the planned stages, the experiment's default stages, and the stages that CLAIM.md names."""
     claimed = lab.claims.stages
     names = [*list_default_names(lab.experiment, claimed), *claimed]
     stages = {name: by_name[name] for name in names if name in by_name}
@@ -238,7 +229,6 @@ def _list_all_stages(plan: Plan, lab: Lab) -> list[Stage]:
 
 
 def _explain_rankings(plan: Plan, lab: Lab) -> list[str]:
-    """Return the warnings about claims of the planned eviction stages that do not suit the sizes of the pods."""
     stages = {stage.name for stage in plan.stages}
     claims = [claim for claim in lab.claims.claims if claim.stage in stages]
     return [_wrap_warning(text) for text in claim_check.list_ranking_warnings(claims, plan.cells, lab.experiment)]
@@ -304,10 +294,7 @@ def _list_conflicts(stage: Stage, plan: Plan, lab: Lab, grid: ResultGrid[Attempt
 
 
 def explain_uncommitted(plan: Plan, lab: Lab) -> str:
-    """Return an error message if uncommitted changes to CLAIM.md forbid the run, and otherwise an empty string.
-
-    Only a run with ``--quick`` may start while CLAIM.md has changes that are not committed to Git.
-    """
+    """Return an error message if uncommitted changes to CLAIM.md forbid the run, and otherwise an empty string."""
     if plan.options.quick or lab.claims.state == "clean":
         return ""
     return f"{lab.claims.path} is not committed, so the results would not count: commit or restore it, or use --quick"

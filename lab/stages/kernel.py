@@ -71,10 +71,7 @@ def save_extra_files(ctx: StageContext, stage: str, save_as: str) -> None:
 
 
 def manifests(experiment: Experiment) -> dict[str, str]:
-    """Return the YAML of the stage's pods, other Kubernetes objects and namespace, by name, for hashing.
-
-    If cases.toml lists extra cgroup files to read, their names are added so that they are hashed too.
-    """
+    """Return the YAML of the stage's pods, other Kubernetes objects and namespace, by name, for hashing."""
     names = (*STAGE.list_used_pods(experiment), "namespace")
     return experiment.render_stage("kernel", *names) | list_extra_files(experiment, "kernel")
 
@@ -174,10 +171,7 @@ def format_file(file: str, cgroup: ObservedCgroup) -> str:
 
 
 def notes(node: NodeSnapshot, labels: Labels) -> list[str]:
-    """Return a note for each cgroup or OOM value that differs from what the lab predicts for it.
-
-    If the kubelet reserves memory for the system, another note gives the resulting memory limit of all pods.
-    """
+    """Return a note for each cgroup or OOM value that differs from what the lab predicts for it."""
     unexpected = []
     for name, pod in node.pods.items():
         label = labels.get(name, name)
