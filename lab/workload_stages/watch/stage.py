@@ -201,6 +201,12 @@ def explain_missing(watched: Watched) -> str:
     return "it did not occur during the watch, is only a lower bound, or differs between the repetitions"
 
 
+def is_undisturbed(watched: Watched) -> bool:
+    """Return whether only the pods can have left a value missing, as a container does that never ends."""
+    pods = [pod for run in watched.runs for pod in run.values()]
+    return not any(pod.invalid or (pod.starvation and not pod.starvation.is_crowded) for pod in pods)
+
+
 def _list_lower_bounds(pod: WatchedPod) -> list[str]:
     lines = []
     for name, container in pod.containers.items():
@@ -244,5 +250,6 @@ STAGE: Stage = Stage(
     tables=tables,
     notes=notes,
     explain_missing=explain_missing,
+    is_final=is_undisturbed,
     configure=_configure,
 )
