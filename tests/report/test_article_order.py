@@ -98,7 +98,7 @@ def test_the_list_of_a_renamed_or_removed_pod_does_not_blame_the_empty_block(rea
 
 def test_the_end_of_a_run_does_not_say_that_earlier_pods_changed_the_order(readings):
     new = replace(readings["eviction"], is_reference=False, run_id="new")
-    news = News(run_id="new", incomparable={new.path: edit_control_pod(reorder(readings["eviction"]))})
+    news = News(run_id="new", replaced={(new.cell, new.stage): edit_control_pod(reorder(readings["eviction"]))})
     (analysis,), _ = analyse([new])
 
     assert news.list_footnotes(analysis) == []
