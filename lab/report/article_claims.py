@@ -20,6 +20,7 @@ TITLE = "An Empty resources: {} Makes Kubernetes 1.34 to 1.36 Pods BestEffort"
 HEADING = "Does an empty `resources: {}` make a pod BestEffort?"
 """The heading of the bundled CLAIM.md, which a user who asks another question in a clone may leave as it is."""
 SUBJECT_YAML = "spec:\n  resources: {}"
+EFFECTS_TITLE = "A pod with `resources: {}`"
 EMPTY_BLOCK_CLAIM = "class-empty-block"
 FIXED_CLAIM = "class-fixed"
 CPU_CLAIM = "cpu-starved"
@@ -116,7 +117,7 @@ def title_effects(claims: Sequence[Claim], *, has_block: bool) -> str:
     topics = [finding.claims[0] for finding in FINDINGS]
     has_other_effects = any(claim.effect and claim.id not in topics for claim in claims)
     is_about_block = has_block and has_main_claim(claims) and not has_other_effects
-    return "A pod with `resources: {}`" if is_about_block else "What happens"
+    return EFFECTS_TITLE if is_about_block else "What happens"
 
 
 def is_article(claims: Sequence[Claim]) -> bool:

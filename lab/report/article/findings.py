@@ -56,7 +56,11 @@ def _build_finding(analysis: Analysis, claim: Claim, row: EffectRow, cells: Sequ
         FindingOutcome(text=analysis.word_effect(text, cell, row.stage), good=good)
         for cell, (text, good) in zip(cells, row.texts, strict=True)
     ]
-    plain = FindingRow(label=row.label, stage=row.stage, outcomes=outcomes)
+    label = row.label
+    if claim.id in TOPICS and article.is_article(analysis.claims) and analysis.effects_title != article.EFFECTS_TITLE:
+        # The article's labels name no pod. Under another header, they would seem to be about the user's.
+        label = f"`{claim.id}`: {label}"
+    plain = FindingRow(label=label, stage=row.stage, outcomes=outcomes)
     if claim.id not in TOPICS or not article_values.has_same_pods(analysis.group.tables[claim.stage]):
         return plain
     attempts = analysis.index_attempts(claim.stage)

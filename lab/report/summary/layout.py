@@ -81,8 +81,8 @@ def lay_out(analyses: Sequence[Analysis], grid: ResultGrid[Reading], notes: str)
         yield from _tell([lead, *_list_opening_headlines(first, answer)], "lead")
     yield from _say([first.describe_run()], "soft")
     yield from _lay_out_overview(first, answer, describe_further_kinds([first], analyses), is_first=True)
-    runs = [*describe_newest_run(first, grid), *describe_omissions(grid), *describe_reference(first, grid)]
-    runs += suggest_missing(grid)
+    runs = [*describe_newest_run(first, grid), *describe_omissions(grid), *suggest_missing(grid)]
+    runs += describe_reference(first, grid)
     yield from _say([*runs, "Other results follow at the end" if elsewhere else ""], "soft")
     for other in superseded:
         yield from _lay_out_other(other, 2)

@@ -1,9 +1,11 @@
 """The tables and notes of the steps stage."""
 
+import re
 from collections.abc import Iterator, Sequence, Set
 from dataclasses import replace
 from functools import partial
 
+from lab.core.formatting import format_mib
 from lab.core.markdown import protect
 from lab.parsers.engine import Engine
 from lab.parsers.pods import has_readiness_probes
@@ -35,6 +37,8 @@ WITH_MESSAGE = (
     Kind.RESIZE_FAILED,
 )
 MAX_SHOWN_CHARS = 300
+_BYTES = re.compile(r"(?<=memory limit \()\d+(?=\))|(?<=current usage \()\d+(?=\))")
+"""The sizes in the kubelet's refusal to lower a memory limit. In bytes, they differ in each retry and version."""
 _LISTS = {
     Kind.OOM_KILL: ("killed", "killed_containers"),
     Kind.EVICTING: ("evicted",),
@@ -195,7 +199,8 @@ def notes(results: StepResults, labels: Labels) -> list[Note]:
             texts.append(GAP)
         for event in _get_events(step):
             if event.kind in WITH_MESSAGE:
-                texts.append(f"{labels.get(event.pod, event.pod)}, {event.kind}: {event.message}")
+                message = _BYTES.sub(lambda size: format_mib(int(size[0])), event.message)
+                texts.append(f"{labels.get(event.pod, event.pod)}, {event.kind}: {message}")
         texts += [f"{labels.get(pod, pod)}: {cause}" for pod, cause in _iter_node_causes(step, results.engine)]
         lines += [Note(name, text) for text in texts if text]
     return lines

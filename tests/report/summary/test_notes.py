@@ -6,7 +6,9 @@ import pytest
 
 from lab.cli.reader import open_results
 from lab.report.summary.remarks import list_notes
+from lab.stages import by_name
 from lab.stages.common.values.notes import Note
+from lab.workload_stages.pod_history.timeline import Kind
 from tests.conftest import ROOT
 
 
@@ -53,3 +55,20 @@ def test_a_message_of_several_steps_or_repetitions_is_quoted_once(name, stage, t
 
     assert any("; " in note.partition(": ")[0] for note in notes)
     assert len(notes) == len({note.partition(": ")[2] for note in notes})
+
+
+def test_refusals_of_a_lower_limit_that_differ_by_a_few_pages_are_equal():
+    results = read_analysis("resize").group.tables["steps"].attempts[-1].observation
+    step = next(
+        step for step in results.steps.values() if any(e.kind is Kind.RESIZE_FAILED for e in step.snapshot.events)
+    )
+    event = next(event for event in step.snapshot.events if event.kind is Kind.RESIZE_FAILED)
+    refusal = "attempting to set pod memory limit (134217728) below current usage ({})"
+    events = [replace(event, message=refusal.format(usage)) for usage in (215900160, 215904256)]
+    step = replace(step, snapshot=replace(step.snapshot, events=events))
+
+    notes = by_name["steps"].notes(replace(results, steps={"shrink": step}), {})
+
+    first, second = (note for note in notes if "resize failed" in note.text)
+    assert first == second
+    assert first.text.endswith("memory limit (128 MiB) below current usage (206 MiB)")

@@ -145,3 +145,15 @@ def test_a_cause_without_a_headline_gets_a_warning():
     parse_claims(f"```yaml\n{claim}\n```\n", warnings.append)
 
     assert [warning.partition(": it")[0] for warning in warnings] == ["CLAIM.md line 2: the cause is not shown"]
+
+
+def test_beside_an_effect_of_the_user_a_row_of_the_article_names_its_claim(measured):
+    title = "title: Every weight"
+    text = CLAIMS.text.replace(title, f"effect: {{label: Mismatches, show: len(mismatches)}}\n{title}")
+    readings = select(measured, "kernel")
+
+    alone, beside = ("".join(list_blocks(readings, claims)) for claims in (CLAIMS.text, text))
+
+    assert "| `oom_score_adj` (should be -997)" in alone
+    assert "| `kernel-empty-block`: `oom_score_adj` (should be -997)" in beside
+    assert "| Mismatches " in beside
