@@ -237,6 +237,10 @@ SCENARIOS = {
         '{ name = "wait", wait = "pod web restarted" }',
         events={4: lambda cluster: cluster.kill_container("web")},
     ),
+    "wait-resized": run_steps(
+        START,
+        '{ name = "grow", resize = { pod = "web", requests = { cpu = "200m" } }, until = "pod web resized" }',
+    ),
     "wait-killed": run_steps(
         START, '{ name = "wait", wait = "killed 1" }', events={4: lambda cluster: cluster.kill_container("web")}
     ),
