@@ -61,7 +61,8 @@ def _read_command(moment: Moment, client: str) -> tuple[str, str]:
 
 def _describe_gap(service: WrittenService, written: Written, moment: Moment, client: str) -> Decision | None:
     """Return what a Service lacks at a moment, with the remedy, or None if it is as in a cluster."""
-    replicated = [name for name in service.pods if name in moment.turns and written.pods[name].replicas > 1]
+    started = [name for name in service.pods if name in moment.turns and name in written.pods]
+    replicated = [name for name in started if written.pods[name].replicas > 1]
     involved = [moment.edited[name] for name in (client, *service.pods) if name in moment.edited]
     action = f"does not run the Service {service.name} for {{pods}}"
     if any(NO_SERVICES.id in pod.effects for pod in involved):

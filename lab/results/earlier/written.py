@@ -1,7 +1,7 @@
 """Complete the record of what the user had written for an attempt.
 
-Releases up to 0.19 stored none, and 0.20 not what controllers read, so the current files stand for it. They cannot tell
-whether a load that does nothing was meant at the time.
+Releases up to 0.19 stored none, 0.20 not what controllers read, and 0.21 no Services, so the current files stand for
+those. They cannot tell whether a load that does nothing was meant at the time.
 """
 
 from msgspec import structs
@@ -15,6 +15,8 @@ _FIRST_WITH_OMITTED_WEBHOOKS = 15
 
 def complete_written(attempt: Attempt, then: Written, today: Written | None) -> Written:
     """Return the record ``then``, completed from the stamp and from that of the current files, if they can be read."""
+    if then.kubelet is not None:
+        return structs.replace(then, services=today.services) if today else then
     settings = tuple(key.removeprefix("kubelet/") for key in attempt.stamp.inputs if key.startswith("kubelet/"))
     if today is None:
         return structs.replace(then, kubelet=settings)

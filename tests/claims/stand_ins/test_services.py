@@ -3,6 +3,8 @@
 import pytest
 
 from lab.claims.language import Claim
+from lab.results.stand_ins import find_written
+from lab.results.store import Store
 from lab.runner.claim_check import list_warnings
 from tests.claims.stand_ins.measured import (
     KEPT_CLUSTER,
@@ -14,6 +16,7 @@ from tests.claims.stand_ins.measured import (
     format_steps,
     to_stateful_set,
 )
+from tests.conftest import ROOT
 from tests.helpers.replicated_workloads import build_deployment, load
 
 EXIT_CODE = "steps.b.exit_code == 0"
@@ -89,6 +92,17 @@ def test_a_service_does_not_run_without_real_images(ask, tmp_path):
 def test_a_service_of_another_namespace_needs_that_in_its_name(ask, host, is_decided):
     server, service = ({**obj, "metadata": {"name": "shop", "namespace": "sales"}} for obj in (TWO_REPLICAS, SERVICE))
     assert bool(ask(f"wget http://{host}/", server=server, service=service)) == is_decided
+
+
+def test_an_attempt_of_0_21_takes_its_services_from_the_current_files(tmp_path):
+    attempt = Store(ROOT / "tests/released/0.21.1/results").attempts(stage="steps")[0]
+    cases = format_steps(START, format_exec("client", "true"))
+    experiment = load(tmp_path, [build_deployment("client"), TWO_REPLICAS, SERVICE], cases)
+
+    written = find_written(attempt, experiment)
+
+    assert [(service.name, service.pods) for service in written.services] == [("shop", ("shop",))]
+    assert written.pods == find_written(attempt, None).pods
 
 
 def build_api_client():
