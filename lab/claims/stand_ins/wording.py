@@ -24,7 +24,7 @@ def explain(doubts: Sequence[DecidedValue], stand_ins: StandIns, claimed: Collec
         subjects = group_pairs((doubt.decision.action, _name_subject(doubt)) for doubt in members)
         actions = [action.replace("{pods}", _abbreviate(sorted(set(names)))) for action, names in subjects.items()]
         names = ", ".join(sorted({doubt.read.name for doubt in members}))
-        cause = f"the lab {' and '.join(actions)}, which can decide {names}"
+        cause = f"the lab {' and '.join(actions)}, so {names} may differ in a cluster"
         advice = remedy
         if all(doubt.decision.ends_with_load for doubt in members):
             by_load = group_pairs((_choose_load(doubt, stand_ins), doubt) for doubt in members)

@@ -456,7 +456,7 @@ def test_the_remedy_removes_the_warning(warn):
     container = {"command": ["server"], "livenessProbe": PROBE}
     assert warn(f"{WEB}.restarts", container=container) == (
         "claim c will probably be UNKNOWN: the lab replaces the program of web/app and removes the liveness probe of "
-        "web/app, which can decide restarts: set real_images = true in [node]. "
+        "web/app, so restarts may differ in a cluster: set real_images = true in [node]. "
         "To assume instead that the program idles, add busy = 0 under [cases.web]"
     )
     assert warn(f"{WEB}.restarts", container=container, cases=REAL) == ""
