@@ -50,9 +50,8 @@ def format_percent(fraction: float, decimals: int = 1, thresholds: Collection[fl
     return f"{format_number(percentage, decimals=decimals, thresholds=limits)}%"
 
 
-def format_setting(number: float, unit: str) -> str:
-    """Format a request or a limit. It looks like a whole number only if it is one."""
-    return f"{format_number(number, digits=choose_digits(unit), thresholds=[round(number)])} {unit}".rstrip()
+def format_amount(number: float, unit: str) -> str:
+    return f"{format_number(number, digits=choose_digits(unit))} {unit}"
 
 
 def choose_digits(unit: str) -> int:
@@ -62,7 +61,7 @@ def choose_digits(unit: str) -> int:
 
 def count(number: float, noun: str) -> str:
     """Format a count, as in ``1 pod`` or ``0.5 CPUs``."""
-    return format_setting(number, noun if number == 1 else f"{noun}s")
+    return format_amount(number, noun if number == 1 else f"{noun}s")
 
 
 def format_mib(size_bytes: float) -> str:

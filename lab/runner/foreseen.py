@@ -7,7 +7,7 @@ from contextlib import suppress
 from itertools import takewhile
 from typing import Any
 
-from lab.core.formatting import MIB, format_setting, join_with_and
+from lab.core.formatting import MIB, format_amount, join_with_and
 from lab.core.model import JSON, LabError
 from lab.experiment.model import Experiment
 from lab.experiment.substitution.decisions import USE_REAL_IMAGES
@@ -48,7 +48,7 @@ def _explain_excess(stage: Stage, experiment: Experiment, kubelet: Mapping[str, 
     cpus = math.ceil((requests["cpu"] * 1000 + sum_reserved_milli(kubelet)) / 1000)
     lines = {}
     if cpus > node.cpus:
-        lines[format_setting(float(requests["cpu"]), "CPUs")] = f"cpus = {cpus}"
+        lines[format_amount(float(requests["cpu"]), "CPUs")] = f"cpus = {cpus}"
     if needed_mib > node.memory_mib:
         request = f"{requested_mib} MiB of memory, beside {withheld_mib} MiB that the kubelet withholds"
         lines[request] = f"memory_mib = {math.ceil(needed_mib * _MARGIN / _MEMORY_STEP_MIB) * _MEMORY_STEP_MIB}"

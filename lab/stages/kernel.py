@@ -22,7 +22,7 @@ from lab.stages import qos_class
 from lab.stages.common.collecting import inside, snapshot
 from lab.stages.common.collecting.context import POD_START_S, StageContext
 from lab.stages.common.contract import Options, Stage
-from lab.stages.common.values.declarations import SETTING, Collection, Field, Record, Value
+from lab.stages.common.values.declarations import Collection, Field, Record, Value
 from lab.stages.common.values.pod_values import CGROUP, POD, PODS, convert_file
 from lab.stages.common.values.tables import (
     UNKNOWN,
@@ -167,7 +167,7 @@ def _iter_files(
 def format_file(file: str, cgroup: ObservedCgroup) -> str:
     """Format the value of a cgroup file, in CPUs or MiB where that applies."""
     value, unit = convert_file(file, cgroup.files[file])
-    return format_measured(Value(pod="", quantity=file, value=value, unit=unit, rule=SETTING))
+    return format_measured(Value(pod="", quantity=file, value=value, unit=unit))
 
 
 def notes(node: NodeSnapshot, labels: Labels) -> list[str]:

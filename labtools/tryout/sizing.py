@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 from msgspec import structs
 
-from lab.core.formatting import MIB, format_setting
+from lab.core.formatting import MIB, format_amount
 from lab.core.model import LabError, UsageError
 from lab.experiment.model import Experiment
 from lab.kubernetes.contract import DEFAULT_THRESHOLD
@@ -112,7 +112,7 @@ def explain_exceeds_machine(workload: Workload, machine: MachineSize) -> str:
     most_mib = max(0, machine.memory_mib - threshold_mib)
     clauses = []
     if cpus > machine.vcpus:
-        clauses.append(f"{format_setting(float(cpus), 'CPUs')}, but the node has {machine.vcpus} at most")
+        clauses.append(f"{format_amount(float(cpus), 'CPUs')}, but the node has {machine.vcpus} at most")
     if requested_mib > most_mib:
         clauses.append(f"{math.ceil(requested_mib)} MiB of memory, but the node has {most_mib} MiB for pods at most")
     if not clauses:
@@ -144,9 +144,9 @@ def _explain_excess(workloads: Sequence[Workload], size: Size, most_cpus: int | 
     cpus, requested_mib = sum_requests(workloads)
     clauses = []
     if most_cpus is not None and size.cpus > most_cpus:
-        clauses.append(f"{format_setting(float(cpus), 'CPUs')}, but without KVM a node has {most_cpus} at most")
+        clauses.append(f"{format_amount(float(cpus), 'CPUs')}, but without KVM a node has {most_cpus} at most")
     if size.memory_mib > find_memory_limit():
-        clauses.append(f"{format_setting(float(requested_mib / 1024), 'GiB')} of memory, too much for a node here")
+        clauses.append(f"{format_amount(float(requested_mib / 1024), 'GiB')} of memory, too much for a node here")
     return ", and ".join(clauses)
 
 

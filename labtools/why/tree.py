@@ -4,7 +4,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
-from lab.core.formatting import MIB, count, format_setting
+from lab.core.formatting import MIB, count, format_amount, format_mib
 from lab.rules.cgroups import CPU_MAX, MEMORY_MAX, OOM, WEIGHT, Files, parse_cpus
 from lab.rules.expected import CLASS, REGULAR_CONTAINER, SLICE, Branch, Key, PodTree
 
@@ -31,7 +31,7 @@ def build_observed(pod: ObservedPod) -> PodTree:
     volumes = {}
     for name, sizes in pod.volumes.items():
         size_mib = sizes["size_mib"].value
-        volumes[f"{VOLUME_PREFIX}{name}"] = None if size_mib is None else format_setting(size_mib, "MiB")
+        volumes[f"{VOLUME_PREFIX}{name}"] = None if size_mib is None else format_amount(size_mib, "MiB")
     parent = None
     if pod.slice is not None:
         _, _, suffix = pod.slice.rpartition("kubepods")
@@ -96,7 +96,7 @@ def format_value(file: str, value: int | str | None) -> str:
     if not (file.startswith("memory.") and text.isdigit()) or file == OOM_GROUP:
         return text
     size = int(text)
-    return format_setting(size / MIB, "MiB") if size >= MIB else format_setting(size / 1024, "KiB")
+    return format_mib(size) if size >= MIB else format_amount(size / 1024, "KiB")
 
 
 def format_pair(file: str, first: int | str | None, second: int | str | None) -> tuple[str, str]:

@@ -134,12 +134,12 @@ def build_values_table(
     quoting = values["source"].isin([line for attempt in comparison.attempts for line in _list_patch_answers(attempt)])
     values.loc[quoting, "source"] = ""
     values = values[~(quoting & (values["label"] == "message"))]
-    names = ("cell", "value", "unit", "label", "rule", "source")
+    names = ("cell", "value", "unit", "label", "source")
     table = []
     for (pod, quantity), rows in values.groupby(["pod", "quantity"], sort=False):
         columns: dict[str, list[LinkedValue]] = {cell: [] for cell in attempts}
-        for cell, value, unit, label, rule, source in zip(*(rows[name] for name in names), strict=True):
-            text, shown_unit = (NOT_MEASURED, unit) if value is None else split_measured(value, unit, label, rule)
+        for cell, value, unit, label, source in zip(*(rows[name] for name in names), strict=True):
+            text, shown_unit = (NOT_MEASURED, unit) if value is None else split_measured(value, unit, label)
             anchor = raw.add(attempts[cell], str(source))
             columns[cell].append(LinkedValue(text=text, unit=shown_unit, anchor=anchor))
         table.append((analysis.labels.get(str(pod), str(pod)), str(quantity), list(columns.values())))

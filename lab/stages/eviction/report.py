@@ -4,7 +4,7 @@ import dataclasses
 import statistics
 from collections.abc import Sequence
 
-from lab.core.formatting import MIB, format_setting
+from lab.core.formatting import MIB, format_mib
 from lab.rules import ranking
 from lab.rules.cgroups import BEST_EFFORT
 from lab.rules.ranking import RankedPod
@@ -95,7 +95,7 @@ def _describe_pod(row: tuple[str], name: str, pod: RankedPod | None) -> list[Ent
     return [
         Entry(row, pod.qos, "QoS class", "bad-if-changed" if has_wrong_class else ""),
         Entry(row, str(pod.priority), "Priority", is_default=pod.priority == 0),
-        Entry(row, format_setting(pod.memory_request_bytes / MIB, "MiB"), "Memory request"),
+        Entry(row, format_mib(pod.memory_request_bytes), "Memory request"),
         Entry.from_measurement(row, usage, "Memory usage", subject=TableSubject(name, "working set")),
         Entry.from_measurement(row, excess, "Usage minus request"),
     ]

@@ -8,7 +8,7 @@ from contextlib import suppress
 
 import yaml
 
-from lab.core.formatting import format_setting
+from lab.core.formatting import format_amount
 from lab.core.model import JSON
 from lab.experiment.schema import ACTIONS, to_tuple
 from lab.manifest.documents import load_documents
@@ -49,7 +49,7 @@ def describe_conditions(step: JSON) -> str:
         text = f"gone by default, and {text}" if step.get("until_gone", True) else f"{text}, but not until gone"
     if after := step.get("after"):
         text = f"before the action: {after}; after it: {text}"
-    return f"{text} (at most {format_setting(step['deadline_s'], 's')})" if "deadline_s" in step else text
+    return f"{text} (at most {format_amount(step['deadline_s'], 's')})" if "deadline_s" in step else text
 
 
 def _name_place(command: JSON) -> str:

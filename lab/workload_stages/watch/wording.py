@@ -1,9 +1,10 @@
 """Put the outcome of a pod into words. Nothing reads these words back."""
 
 import itertools
+import math
 from typing import assert_never
 
-from lab.core.formatting import count, format_number, format_setting
+from lab.core.formatting import count, format_amount, format_number
 from lab.rules.expected import INIT, REGULAR_CONTAINER
 from lab.workload_stages.pod_history.timeline import Kind, Limit
 from lab.workload_stages.watch.expectations import Expectations
@@ -22,8 +23,10 @@ def format_memory(usage: Usage) -> str:
     """Return a text such as ``255.8 of 256 MiB``."""
     if usage.peak_mib is None:
         return "not measured"
-    peak = format_number(usage.peak_mib, thresholds=[usage.limit_mib] if usage.limit_mib else [])
-    text = f"{peak} of {format_setting(usage.limit_mib, 'MiB')}" if usage.limit_mib else f"{peak} MiB"
+    # A lower bound must not be rounded up.
+    thresholds = [usage.limit_mib or 0, 0 if usage.is_exact else math.ceil(usage.peak_mib)]
+    peak = format_number(usage.peak_mib, thresholds=thresholds)
+    text = f"{peak} of {format_amount(usage.limit_mib, 'MiB')}" if usage.limit_mib else f"{peak} MiB"
     return text if usage.is_exact else f"at least {text}"
 
 

@@ -8,7 +8,7 @@ from typing import Any, Literal
 from lab.core.formatting import MIB, choose_digits, format_number, format_percent
 from lab.core.reads import Read
 from lab.rules.cgroups import counts_bytes
-from lab.stages.common.values.declarations import Rule, Scalar, Value
+from lab.stages.common.values.declarations import Scalar, Value
 
 Labels = Mapping[str, str]
 """The label that reports show for each pod, by pod name. Reports list the pods in the order of this mapping."""
@@ -224,10 +224,10 @@ def format_known(value: object) -> str:
     return str(value)
 
 
-def split_measured(value: Scalar, unit: str, label: str, rule: Rule) -> tuple[str, str]:
+def split_measured(value: Scalar, unit: str, label: str) -> tuple[str, str]:
     """Return the figure and the unit in which people read a value. ``label`` is its name, such as ``memory_stat file``.
 
-    >>> split_measured("216145920", "", "memory_current", Rule())
+    >>> split_measured("216145920", "", "memory_current")
     ('206', 'MiB')
     """
     if not unit and str(value).isdecimal() and counts_bytes(label.split()):
@@ -236,12 +236,12 @@ def split_measured(value: Scalar, unit: str, label: str, rule: Rule) -> tuple[st
         return format_known(value), unit
     if label == CPU_RATIO:
         return format_percent(value), unit
-    return format_number(value, digits=choose_digits(unit), thresholds=[round(value)] if rule.is_setting else []), unit
+    return format_number(value, digits=choose_digits(unit)), unit
 
 
 def format_measured(value: Value) -> str:
     """Format a value and its unit for a table, such as ``256 MiB``. None becomes ``unknown``."""
-    figure, unit = split_measured(value.value, value.unit, value.label, value.rule)
+    figure, unit = split_measured(value.value, value.unit, value.label)
     return f"{figure} {unit.replace('CPUs', 'CPU')}" if unit and value.value is not None else figure
 
 
