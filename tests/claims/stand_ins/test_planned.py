@@ -313,7 +313,7 @@ SERVER = {"container": {"command": ["server"]}}
 )
 def test_a_duration_is_decided_by_what_the_step_waits_for(warn, step, pod, is_decided):
     warning = warn("steps.last.duration_s", steps=f'[[steps]]\nname = "last"\n{step}\n', **pod)
-    assert ("can decide duration_s" in warning) == is_decided
+    assert ("duration_s may differ in a cluster" in warning) == is_decided
 
 
 def build_stateful_set(claim=(), container=(), spec=()):
