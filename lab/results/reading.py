@@ -14,13 +14,12 @@ from lab.core.blame import Blame
 from lab.core.model import EXIT_UNKNOWN, Judgement, Verdict, combine_exit_codes, get_exit_code
 from lab.experiment.model import Experiment
 from lab.parsers.starvation import PROVIDER
-from lab.results.blame import UNSTARTABLE as UNSTARTABLE
 from lab.results.blame import Inquiry
 from lab.results.earlier.claim_ranges import list_earlier_ranges
 from lab.results.earlier.migration import find_prior_claims
 from lab.results.earlier.old_rules import add_caveats, read_with_rules
 from lab.results.identity.stored import read_unedited
-from lab.results.stand_ins import find_written, has_ended_doubt, plan_edited
+from lab.results.stand_ins import find_ended_doubts, find_written, plan_edited
 from lab.results.store import Attempt
 from lab.stages import by_name
 
@@ -133,14 +132,8 @@ def read(attempt: Attempt, claims: history.ClaimFile, experiment: Experiment | N
         judge, stage, attempt.cell, claims=claims.claims, later=later, find_written=written, plan_edited=edited
     )
     judged = judge_raw(raw)
-    inquiry = Inquiry(stage=stage, raw=raw, judged=judged)
-    judgements = []
-    for judgement in add_caveats(judged.judgements, raw, claims.text, judge_raw):
-        blame = inquiry.blame_verdict(judgement) if judgement.verdict is Verdict.UNKNOWN else None
-        may_be_ended = experiment and judged.stand_ins and judgement.decided
-        if may_be_ended and has_ended_doubt(attempt.stage, [judgement], judged.stand_ins, experiment):
-            blame = Blame.ENDED_DOUBT
-        judgements.append(replace(judgement, blame=blame))
+    inquiry = Inquiry(stage=stage, raw=raw, judged=judged, ended=find_ended_doubts(attempt.stage, judged, experiment))
+    judgements = add_caveats(judged.judgements, raw, claims.text, judge_raw)
     return Reading(
         **stored,
         decided_effects=judged.decided_effects,
@@ -148,7 +141,7 @@ def read(attempt: Attempt, claims: history.ClaimFile, experiment: Experiment | N
         view=judged.view,
         problem=judged.problem,
         blame=inquiry.failure if judged.problem else None,
-        judgements=tuple(judgements),
+        judgements=tuple(replace(entry, blame=inquiry.blame_verdict(entry)) for entry in judgements),
         cause=judged.cause,
         claims_assumed=bool(is_assumed and judged.judgements),
     )

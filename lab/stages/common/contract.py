@@ -189,7 +189,7 @@ class Stage[ObservationT = Any](StagePods):
     it as failed.
     """
     is_final: Callable[[ObservationT], bool] = lambda observation: False
-    """Returns whether an incomplete measurement is final, because measuring again would not fill its gaps.
+    """Returns whether the pods caused the gaps of a measurement, so that an UNKNOWN counts and is not measured again.
 
     For example, a pod that is never scheduled will never have cgroup values.
     """
