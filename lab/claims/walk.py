@@ -58,7 +58,6 @@ class _Part:
 
     @property
     def has_keys(self) -> bool:
-        """Whether it is a mapping."""
         return isinstance(self.shape, Mapping) or (isinstance(self.shape, Each) and bool(self.shape.kind))
 
 

@@ -24,8 +24,6 @@ _REPLICATED = ("Deployment", "StatefulSet", "ReplicaSet", "ReplicationController
 
 
 class Title(NamedTuple):
-    """The kind and the name of an object."""
-
     kind: str
     name: str
 
@@ -40,7 +38,6 @@ class ObjectKeys:
         self._occurrences: Counter[str] = Counter()
 
     def make(self, source: str, obj: Object) -> str:
-        """Return the key of the next object of a source."""
         name = f"{source}: {get_group(obj)}/{obj.get('kind')} {get_namespace(obj) or ''}/{get_name(obj)}"
         self._occurrences[name] += 1
         return f"{name} {self._occurrences[name]}"
@@ -69,7 +66,6 @@ class ScopeWarning(NamedTuple):
 
     @classmethod
     def about(cls, obj: ContextObject, text: str) -> ScopeWarning:
-        """Return a warning about an object of the input."""
         return cls(text, obj["kind"], obj.key)
 
 
@@ -125,7 +121,6 @@ class Workload:
 
     @property
     def subject(self) -> Title:
-        """Its kind and name."""
         return Title(self.kind or "Pod", self.name)
 
     @property
@@ -181,12 +176,10 @@ class Workload:
         return bool(self.spec.get("containers"))
 
     def get_context(self, *kinds: str) -> tuple[ContextObject, ...]:
-        """Return the context objects of the given kinds."""
         return tuple(obj for obj in self.context if obj["kind"] in kinds)
 
 
 def get_mapping(value: Object, key: str) -> dict[str, Any]:
-    """Return ``value[key]`` if it is a mapping, otherwise an empty one."""
     child = value.get(key)
     return child if isinstance(child, dict) else {}
 
@@ -236,13 +229,11 @@ def drop_nulls(value: Any) -> Any:
 
 
 def get_namespace(obj: Object) -> str | None:
-    """Return an object's namespace, if it is set."""
     namespace = get_mapping(obj, "metadata").get("namespace")
     return None if namespace is None else str(namespace)
 
 
 def get_group(obj: Object) -> str:
-    """Return an object's API group."""
     return str(obj.get("apiVersion", "v1")).rpartition("/")[0]
 
 

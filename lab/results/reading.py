@@ -84,7 +84,6 @@ class Reading(Attempt):
 
     @property
     def falsifies(self) -> bool:
-        """Whether a claim is FALSIFIED."""
         return any(judgement.verdict is Verdict.FALSIFIED for judgement in self.judgements)
 
     @property

@@ -66,7 +66,6 @@ def estimate_rent(plan: Plan, lab: Lab) -> Decimal:
 
 
 def check_cost(cost: Estimate, max_cost: float | None, consequence: str = "nothing was started") -> None:
-    """Raise UsageError unless the estimate is within ``--max-cost``."""
     if max_cost is not None and not cost.dollars <= max_cost:
         raise UsageError(f"--max-cost {max_cost:g}: this is expected to cost ${cost.dollars:.2f}; {consequence}")
 

@@ -191,7 +191,6 @@ def _merge_texts(causes: Sequence[Culprit], name: str) -> list[str]:
 
 
 def _name_details(causes: Sequence[Culprit]) -> list[str]:
-    """Name what --details would add."""
     names = [_DETAIL_NAMES[heading] for heading in _collect_details(causes)]
     if any(cause.fixes != select_primary(cause.fixes) for cause in causes):
         names.append("other fixes")

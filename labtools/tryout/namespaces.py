@@ -98,7 +98,6 @@ def _drop_node_port(port: object) -> object:
 
 
 def get_name(obj: Object) -> str:
-    """Return the name of an object, or an empty string."""
     return str(get_mapping(obj, "metadata").get("name") or "")
 
 

@@ -89,7 +89,6 @@ class Moment:
 def list_moments(
     written: Written, steps: Sequence[JSON], states: States, edited: Mapping[str, EditedPod]
 ) -> list[Moment]:
-    """Return the moments of a stage in their order."""
     turns = {} if steps else {name: pod.position for name, pod in written.pods.items()}
     tables = {step["name"]: step for step in steps}
     moments = []

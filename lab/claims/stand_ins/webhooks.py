@@ -33,8 +33,6 @@ class JudgedRequest(Struct, frozen=True, kw_only=True, omit_defaults=True):
 
 
 class OmittedWebhook(Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """A webhook that the lab leaves out."""
-
     name: str
     is_mutating: bool = False
     requests: tuple[JudgedRequest, ...] = ()

@@ -111,7 +111,6 @@ def describe_written(stage: StagePods, experiment: Experiment, *, has_article_th
 
 
 def read_written(record: JSON) -> Written:
-    """Return a stored record."""
     return convert(record, Written)
 
 

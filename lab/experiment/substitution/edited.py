@@ -49,7 +49,6 @@ class EditedPod:
 
     @property
     def container_names(self) -> list[str]:
-        """The names of the containers and init containers."""
         return [str(container.get("name")) for container in self.containers]
 
     def runs_to_completion(self, name: str) -> bool:
@@ -126,7 +125,6 @@ class EditedPod:
         return False
 
     def select_container(self, name: str) -> EditedPod:
-        """Return the pod without its other containers."""
         return replace(self, original=_keep(self.original, name), substituted=_keep(self.substituted, name))
 
 

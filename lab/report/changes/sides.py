@@ -66,7 +66,6 @@ class CellResults:
         return {stage for stage, attempt in self.attempts.items() if attempt.is_reference}
 
     def drop_stages(self, stages: Set[str]) -> CellResults:
-        """Return the results of the other stages."""
         return replace(
             self,
             points={key: points for key, points in self.points.items() if key[0] not in stages},
@@ -92,12 +91,10 @@ class Side:
 
     @property
     def is_reference(self) -> bool:
-        """Whether all values came with the lab."""
         return not self.is_published and all(cell.reference_stages == cell.attempts.keys() for cell in self.cells)
 
     @property
     def stages(self) -> set[str]:
-        """The stages of its attempts."""
         return {stage for cell in self.cells for stage in cell.attempts}
 
     @property
@@ -128,7 +125,6 @@ def build_side(name: str, analyses: Sequence[Analysis], cells: Sequence[Cell]) -
 
 
 def build_attempt_side(attempt: Reading) -> Side:
-    """Collect the values of one attempt."""
     cell = _collect_points(attempt.cell, [attempt])
     return Side(name=attempt.cell.label, cells=[cell], inputs={})
 
@@ -202,7 +198,6 @@ def _list_times(expression: str) -> frozenset[str]:
 
 
 def load_published(path: Path) -> Side:
-    """Load a file of published values."""
     file = read_published(path)
     cells = [CellResults(cell=cell, points=points) for cell, points in file.cells.items()]
     return Side(name=file.name, cells=cells, inputs=file.inputs, is_published=True, pod_digests=file.pod_digests)

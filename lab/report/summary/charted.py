@@ -17,5 +17,4 @@ def has_chart_file(analysis: Analysis, stage: str) -> bool:
 
 
 def get_title(analysis: Analysis, stage: str) -> str:
-    """Return the title of a stage's picture."""
     return "Memory and CPU over time" if select_sampled(analysis, stage) else analysis.stages[stage].title

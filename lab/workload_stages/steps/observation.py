@@ -49,11 +49,9 @@ class NodeStatus:
     file: JsonFile
 
     def locate(self, *path: str | int) -> RawLine:
-        """Return the source of a field of the status."""
         return self.file.locate("status", *path)
 
     def locate_condition(self, name: str) -> RawLine:
-        """Return the source of a condition."""
         position = list(self.conditions).index(name)
         return self.locate("conditions", position, "status")
 
@@ -107,7 +105,6 @@ class PodSnapshot:
         return text
 
     def locate(self, field: str) -> RawLine:
-        """Return the source of a field of the status."""
         return self.listed.source("status", field)
 
 
@@ -148,7 +145,6 @@ class Snapshot:
     samples: StepSamples | None = None
 
     def select(self, kind: Kind) -> list[Event]:
-        """Return the events of one kind."""
         return [event for event in self.events if event.kind is kind]
 
     def find_starved_pods(self) -> dict[str, UnknownPart]:
@@ -157,7 +153,6 @@ class Snapshot:
         return {name: doubt for name, doubt in doubts.items() if doubt}
 
     def locate_first(self, kind: Kind) -> RawLine:
-        """Return the source of the first event of one kind, or an empty string."""
         return next((event.source for event in self.select(kind)), "")
 
 
@@ -473,7 +468,6 @@ def _format_quantity(quantity: str) -> str:
 
 
 def _find_ranking(log: File, timeline: Timeline) -> tuple[tuple[str, ...], str]:
-    """Return the first ranking and its source."""
     name, text = log
     for event in parse_events(text, marks=[RANKING]):
         if event.kind == "ranked":
