@@ -12,7 +12,7 @@ from labtools.check.subjects import build_subject
 from labtools.check.verdict import CheckVerdict
 from labtools.pods.scope import describe_unapplied
 from labtools.reader.walk import STDIN
-from labtools.unjudged.gaps import CHART, KUSTOMIZATION, Gap, list_distinct
+from labtools.unjudged.gaps import CHART, KUSTOMIZATION, Gap
 from labtools.unjudged.wording import HELMFILE_PIPE, MAX_NAMED, RENDERERS, WORDS, count_nouns
 
 _RENDERED_NOUNS = (CHART, KUSTOMIZATION, "Helm release", "helmfile", "source")
@@ -23,7 +23,7 @@ _DOWNLOADS = {Gap.REMOTE_BASE, Gap.REMOTE_DEPENDENCY}
 def list_closing_lines(verdict: CheckVerdict) -> Iterator[str]:
     """Yield the lines above the verdict: the gaps, unapplied policies, the pipes that close gaps, and the remedy."""
     if gaps := "; ".join(_count_gaps(verdict)):
-        yield f"Gaps: {gaps}."
+        yield f"Not judged: {gaps}."
     if verdict.quotas:
         yield f"Not applied: ResourceQuota {join_names(verdict.quotas, MAX_NAMED)}. `lab try` applies quotas."
     if verdict.unmatched_policies:
@@ -42,7 +42,7 @@ def _warn_about_policies(policies: Sequence[UnmatchedPolicy]) -> str:
 
 
 def write_last_line(verdict: CheckVerdict) -> str:
-    """Return a line such as ``Passed: 29 of 432 objects compared; 403 parts not judged; no pod was judged.``."""
+    """Return a line such as ``Passed: 29 of 432 objects compared; 403 objects not judged; no pod was judged.``."""
     failures = verdict.list_failures()
     if verdict.unanswered:
         failures.insert(0, f"no answer from {', '.join(cell.label for cell in verdict.unanswered)}")
@@ -62,9 +62,9 @@ def _list_grounds(verdict: CheckVerdict) -> Iterator[str]:
         yield f"{count(len(node_changes), 'change')} on nodes can harm your pods"
     if coverage.one_sided:
         yield f"{coverage.one_sided} rendered for only some versions"
-    gaps = list_distinct(part for part in verdict.unjudged if part.gap is not Gap.EMPTY)
-    if gaps and not verdict.exit_code:
-        yield f"{count(len(gaps), 'part')} not judged"
+    unjudged = count_nouns(part for part in verdict.unjudged if part.gap is not Gap.EMPTY)
+    if unjudged and not verdict.exit_code:
+        yield f"{unjudged} not judged"
     if verdict.judged and not any(result.part.group_kind == ("", "Pod") for result in verdict.judged):
         yield "no pod was judged"
 
@@ -72,13 +72,13 @@ def _list_grounds(verdict: CheckVerdict) -> Iterator[str]:
 def _count_gaps(verdict: CheckVerdict) -> Iterator[str]:
     for gap, number in verdict.measure_coverage().gaps.items():
         singular, plural = WORDS[gap].counted
-        yield f"{count(number, 'object')} {singular if number == 1 else plural}"
+        yield f"{count(number, 'object')} {singular if number == 1 else plural}".rstrip()
     others = [part for part in verdict.unjudged if part.gap is not Gap.EMPTY and part.noun != "object"]
     if unrendered := [part for part in others if part.noun in _RENDERED_NOUNS]:
         is_piped = all(part.file == STDIN for part in unrendered)
-        yield f"{count_nouns(unrendered)} {'left to the pipe to render' if is_piped else 'not rendered'}"
+        yield f"{count_nouns(unrendered)} ({'left to the pipe to render' if is_piped else 'not rendered'})"
     if nouns := count_nouns(part for part in others if part.noun not in _RENDERED_NOUNS):
-        yield f"{nouns} not judged"
+        yield nouns
 
 
 def advise(verdict: CheckVerdict, program: str) -> str:
@@ -88,20 +88,20 @@ def advise(verdict: CheckVerdict, program: str) -> str:
     if verdict.unanswered:
         return "The error above has the cause."
     if fault := next((gap for gap in _FAULTS if gap in gaps), None):
-        return f"{gaps[fault][0].error}: {write_remedy(fault, verdict, program)}"
+        return f"{gaps[fault][0].error}: {write_remedy(gaps[fault][0], verdict, program)}"
     if verdict.list_harms():
         return "Correct that before the upgrade." if len(verdict.versions) > 1 else "Correct what is rejected."
     if not verdict.judged:
         closable = [gap for gap in gaps if WORDS[gap].remedy and (gap in failing or not failing)]
-        remedies = [write_remedy(gap, verdict, program) for gap in closable]
-        return f"To judge an object, {remedies[0] if remedies else 'correct the parts above.'}"
+        remedies = [write_remedy(gaps[gap][0], verdict, program) for gap in closable]
+        return f"To judge an object, {remedies[0] if remedies else 'correct the input above.'}"
     if not failing:
         return ""
     if verdict.is_strict:
-        return "Correct the parts above; --strict lets none of them pass."
+        return "Correct what was not judged; --strict lets none of it pass."
     if failing <= _DOWNLOADS:
         return "Add --download to fetch what is missing, or --allow-unjudged to pass without it."
-    return "Correct the parts above, or add --allow-unjudged to pass without them."
+    return "Correct what was not judged, or add --allow-unjudged to pass without it."
 
 
 def name_renderers(verdict: CheckVerdict, program: str) -> str:

@@ -3,22 +3,23 @@
 import shlex
 
 from labtools.check.verdict import CheckVerdict
-from labtools.unjudged.gaps import Gap
-from labtools.unjudged.wording import WORDS
+from labtools.unjudged.gaps import Gap, Unjudged
+from labtools.unjudged.wording import Words, get_words
 
 
-def write_remedy(gap: Gap, verdict: CheckVerdict, program: str) -> str:
-    """Return what closes a gap, for the user of a program such as ``lab check``."""
-    command = fill_command(WORDS[gap].command, verdict, program)
-    return f"{choose_remedy(gap, verdict)} {command}".rstrip()
+def write_remedy(part: Unjudged, verdict: CheckVerdict, program: str) -> str:
+    """Return what gets a part judged, for the user of a program such as ``lab check``."""
+    words = choose_words(part, verdict)
+    return f"{words.remedy} {fill_command(words.command, verdict, program)}".rstrip()
 
 
-def choose_remedy(gap: Gap, verdict: CheckVerdict) -> str:
-    """Return the words before the command that closes a gap."""
-    if gap is Gap.VALUES_UNUSED and verdict.is_strict:
+def choose_words(part: Unjudged, verdict: CheckVerdict) -> Words:
+    """Return the reason and the remedy of a part."""
+    words = get_words(part, is_about_pods=False)
+    if part.gap is Gap.VALUES_UNUSED and verdict.is_strict:
         # With -f, the other values files of the chart stay unused.
-        return "leave it out of this check with --exclude, and check it separately:"
-    return WORDS[gap].remedy
+        return words._replace(remedy="leave each out of this check with --exclude, and check it separately:")
+    return words
 
 
 def fill_command(template: str, verdict: CheckVerdict, program: str, file: str = "FILE") -> str:

@@ -14,7 +14,7 @@ from labtools.check.server_answers import ServerAnswer
 from labtools.check.verdict import CheckVerdict
 from labtools.reader.parts import ObjectPart
 from labtools.unjudged.gaps import Unjudged
-from labtools.unjudged.wording import WORDS
+from labtools.unjudged.wording import get_words
 
 
 def build_document(verdict: CheckVerdict) -> JSON:
@@ -95,7 +95,7 @@ def _describe_gap(part: Unjudged, verdict: CheckVerdict) -> JSON:
         "values": part.values or None,
         "overlay": part.overlay,
         "gap": part.gap.name.lower(),
-        "reason": WORDS[part.gap].reason,
+        "reason": get_words(part, is_about_pods=False).reason,
         "error": part.error or None,
         "fails": verdict.is_failure(part.gap),
     }

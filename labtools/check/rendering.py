@@ -41,6 +41,7 @@ def _render(
     if not charts:
         return {}
     with capabilities.serve(discovery, definitions) as kubeconfig:
-        jobs = [RenderingJob(chart, variant, kubeconfig=kubeconfig) for chart in charts for variant in chart.variants]
+        version = discovery.documents["/version"]["gitVersion"].removeprefix("v")
+        jobs = [RenderingJob(chart, variant, version, kubeconfig) for chart in charts for variant in chart.variants]
         by_chart = group_pairs((rendering.job.chart.folder, rendering) for rendering in render_all(jobs, selection))
     return {folder: add_parts(chart_renderings, selection) for folder, chart_renderings in by_chart.items()}

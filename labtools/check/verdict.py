@@ -19,7 +19,8 @@ from labtools.check.sources import (
     list_unmatched_policies,
 )
 from labtools.check.undeployed import drop_undeployed
-from labtools.unjudged.gaps import Gap, Unjudged, list_distinct, name_values_once
+from labtools.unjudged.gaps import Gap, Unjudged, name_values_once
+from labtools.unjudged.wording import count_nouns
 
 HARMS = {Effect.REJECTED: "newly rejected", Effect.STOPPED: "no longer running", Effect.CLASS: "with a lower class"}
 NOTHING_JUDGED = "no object was judged"
@@ -113,8 +114,8 @@ class CheckVerdict:
         """Return a phrase for each reason to fail, such as ``2 objects newly rejected``. Nodes add ``further`` ones."""
         failures = self.list_harms(further)
         parts = [part for part in self.unjudged if part.gap is not Gap.NO_LONGER_RENDERS]
-        if unjudged := len(list_distinct(part for part in parts if self.is_failure(part.gap))):
-            failures.append(f"{count(unjudged, 'part')} of the input not judged")
+        if unjudged := count_nouns(part for part in parts if self.is_failure(part.gap)):
+            failures.append(f"{unjudged} not judged")
         return failures if failures or self.judged else [NOTHING_JUDGED]
 
     def list_harms(self, further: Iterable[ChangeEntry] = ()) -> list[str]:

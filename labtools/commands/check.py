@@ -48,7 +48,8 @@ def check(
         list[str] | None, typer.Option("--exclude", metavar="PATTERN", help="Leave out paths, as .gitignore does.")
     ] = None,
     values: Annotated[
-        list[str] | None, typer.Option("--values", "-f", metavar="FILE", help="Values for all charts.")
+        list[str] | None,
+        typer.Option("--values", "-f", metavar="FILE", help="Values in place of the charts' own values files."),
     ] = None,
     download: DownloadOption = False,
     allow_unjudged: AllowUnjudgedOption = False,
@@ -65,14 +66,16 @@ def check(
     as_json: console.JsonOption = False,
     verbose: Annotated[bool, typer.Option("--verbose", "-v", help="List everything; log every command.")] = False,
 ) -> int:
-    """Check files, folders, charts or - on real API servers, without a node.
+    """Validate manifests, charts and kustomizations on real API servers, without a node.
+
+    Pass files, folders, or - for standard input.
 
     Example:
       lab check deploy --versions 1.36,1.37
 
     Exit code: 0 passed; 1 a new rejection, a lower QoS class, or a manifest, chart or kustomization that cannot be
-    read, rendered or validated; 2 invalid input or system; 5 a server or a tool failed. Other gaps, such as unused or
-    incomplete values, missing CRDs and unrendered releases, fail only with --strict.
+    read, rendered or validated; 2 invalid input or system; 5 a server or a tool failed. Other input that was not
+    judged, such as unused or incomplete values, objects without CRDs and unrendered releases, fails only with --strict.
     """
     set_verbose(verbose or console.is_verbose())
     if strict and allow_unjudged:

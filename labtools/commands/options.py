@@ -22,9 +22,12 @@ ExcludeOption = Annotated[
     typer.Option("--exclude", metavar="PATTERN", help="Leave out paths, with the syntax of .gitignore. Repeatable."),
 ]
 ValuesOption = Annotated[
-    list[str] | None, typer.Option("--values", "-f", metavar="FILE", help="Values for all charts; implies --render.")
+    list[str] | None,
+    typer.Option(
+        "--values", "-f", metavar="FILE", help="Values in place of the charts' own values files; implies --render."
+    ),
 ]
-AllowUnjudgedOption = Annotated[bool, typer.Option("--allow-unjudged", help="Let parts that were not judged pass.")]
+AllowUnjudgedOption = Annotated[bool, typer.Option("--allow-unjudged", help="Pass although some input was not judged.")]
 
 
 @contextmanager

@@ -54,10 +54,17 @@ def scan(
     helm: Annotated[list[str] | None, typer.Option("--helm", help="Render and scan this chart. Repeatable.")] = None,
     values: Annotated[
         list[str] | None,
-        typer.Option("--values", "-f", metavar="FILE", help="Values for the --helm charts, or else for all charts."),
+        typer.Option(
+            "--values",
+            "-f",
+            metavar="FILE",
+            help="Values in place of the charts' own values files. Each --helm chart gets all of them, merged.",
+        ),
     ] = None,
     exclude: ExcludeOption = None,
-    templates: Annotated[bool, typer.Option("--templates", help="Also scan unrendered Helm templates.")] = False,
+    templates: Annotated[
+        bool, typer.Option("--templates", help="Scan Helm templates unrendered, and excuse every failed rendering.")
+    ] = False,
     strict: Annotated[bool, typer.Option("--strict", help="Exit with 1 if anything was not evaluated.")] = False,
     promql: Annotated[bool, typer.Option("--promql", help="Print Prometheus queries instead of scanning.")] = False,
 ) -> None:
@@ -69,10 +76,10 @@ def scan(
       lab scan --live
 
     Exit code:
-      0  not affected
+      0  nothing is affected in what was evaluated
       1  affected or possibly affected
       2  unreadable or missing input
-      3  a chart, a kustomization or a linked manifest was not scanned
+      3  a chart, its values file, a kustomization or a linked manifest was not scanned
     """
     if as_json and output not in (None, "json"):
         console.warn(f"-o {output} has no effect with --json")
@@ -112,8 +119,7 @@ def scan(
             scanner.add_cluster(ClusterReader(context, kubeconfig, scanner.namespace))
         report = scanner.finish()
     printing.note_reserved_values(reader.charts.reserved_values)
-    exclusions = selection.listing.exclusions
-    printing.warn_about_unused_patterns(exclusions)
+    printing.warn_about_unused_patterns(selection.listing.exclusions)
     if as_json:
         output = "json"
     if output:
@@ -121,7 +127,7 @@ def scan(
         _print_remarks(report, output, details=details)
     else:
         _print_text(report, details=details, has_lists=details or strict)
-    for line in format_unseen(report.unseen, exclusions, details=details):
+    for line in format_unseen(report.unseen, report.account, reader, details=details):
         typer.echo(mask_secrets(line), err=bool(output))
     exit_code = report.exit_code
     if exit_code in (EXIT_OK, EXIT_UNKNOWN) and strict and report.account.unevaluated:
@@ -140,7 +146,9 @@ def _print_text(report: Report, *, details: bool, has_lists: bool) -> None:
         printing.show_lists(account, details=details, has_answer=bool(report.objects))
     else:
         unseen = set(report.unseen)
-        others = [entry for entry in account.unevaluated if entry not in unseen]
+        # The remedy of a chart has the commands for its values files.
+        charts = {entry.file for entry in unseen if entry.gap is Gap.CHART_FAILED}
+        others = [entry for entry in account.unevaluated if entry not in unseen and entry.chart not in charts]
         printing.show_summary(account, [*unused, *others], follows_list=bool(report.hits))
 
 

@@ -136,9 +136,11 @@ def _select_live_name(paths: Sequence[str], name: str | None) -> str | None:
 def _explain_empty(selection: PodSelection, filters: Mapping[str, str | None], *, live: bool) -> str:
     """Say why no pod was selected."""
     wanted = " and ".join(f"{key} {value}" for key, value in filters.items() if value)
-    if wanted:
+    account = selection.finder.account
+    is_unevaluated = bool(account.unevaluated) and not (live or selection.workloads_per_file)
+    if wanted and not is_unevaluated:
         return f"no pod with {wanted}"
-    if live or selection.finder.account.unevaluated or selection.finder.account.excluded:
+    if live or account.unevaluated or account.excluded:
         return "no pod to explain"
     return NO_PODS
 

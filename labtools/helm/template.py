@@ -25,7 +25,7 @@ _WRITTEN = re.compile(r"^wrote (.+)", re.MULTILINE)
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class TemplateCall:
-    """A chart, or its name in a repository, for a ``version`` or for the server of a ``kubeconfig``."""
+    """A chart, or its name in a repository, for a ``version``. With a ``kubeconfig``, its server decides."""
 
     chart: Chart | str
     version: str = ""
@@ -52,7 +52,7 @@ def run_templates(
             commands = {}
             for output, call in jobs.items():
                 try:
-                    commands[output] = _format_command(call, locate(call.chart, call.emptied), output)
+                    commands[output] = format_command(call, locate(call.chart, call.emptied), output)
                 except ToolFailure as failure:
                     results[output] = failure.result
             printed = programs.run_all(list(commands.values()), access=access, may_blame_helm=may_blame_helm)
@@ -68,17 +68,18 @@ def _locate(stack: ExitStack, chart: Chart | str, emptied: frozenset[Location]) 
     return stack.enter_context(copies.complete(chart, emptied)) or os.path.abspath(chart.location.file)
 
 
-def _format_command(call: TemplateCall, path: str, output: Path) -> list[str]:
+def format_command(call: TemplateCall, path: str, output: Path | None = None) -> list[str]:
+    """Return the command line for the chart at a path. Only a call for a server needs an ``output`` directory."""
     flags = [f"--values={file}" for file in call.values]
     if call.namespace:
         flags.append(f"--namespace={call.namespace}")
     if call.skips_schema:
         flags.append("--skip-schema-validation")
-    if call.version:
-        flags.append(f"--kube-version={call.version}")
     if call.kubeconfig:
         # --validate makes helm ask the server. With --output-dir, it does not go on to judge the objects.
         flags += ["--validate", f"--kubeconfig={call.kubeconfig}", "--include-crds", f"--output-dir={output}"]
+    elif call.version:
+        flags.append(f"--kube-version={call.version}")
     flags += [f"--set={setting}" for setting in call.settings]
     names = ["--", call.release, path] if call.release else [path]
     return ["helm", "template", *flags, *names]

@@ -62,7 +62,7 @@ class PodFinder:
         self.reader = reader = reader or InputReader(InputSelection())
         self.listing = reader.listing
         self.exclusions = self.listing.exclusions
-        self.account = InputAccount(self.exclusions.paths, f"lab {subcommand}")
+        self.account = InputAccount(self.exclusions.paths, f"lab {subcommand}", _list_flags(reader.selection))
         self.charts = reader.known_charts
         self.scopes = Scopes(reader.kustomizations, reader.selection.namespace, extra_kinds, self.listing.paths)
         self.rendering: RenderedInput | None = None
@@ -110,8 +110,8 @@ class PodFinder:
         for unit in self.rendering.units:
             self.scopes.add_unit(unit.root, unit.workload_files, is_chart=unit.chart is not None)
             yield from chain.from_iterable(unit.outputs.values())
-            command = f"{self.account.program} {quote_argument(unit.root)} -f FILE"
-            for entry in unit.chart.list_gaps(command) if unit.chart else ():
+            command = f"{self.account.program} {quote_argument(unit.root)} -f FILE {shlex.join(self.account.flags)}"
+            for entry in unit.chart.list_gaps(command.rstrip()) if unit.chart else ():
                 if self.has_template(unit.root, entry.file):
                     self.account.add(entry)
 
@@ -197,7 +197,8 @@ class PodFinder:
             if is_relevant and _may_change_pod(document):
                 self._add_file(source, Unjudged(Gap.TEMPLATE, source.file))
         elif not source.named:
-            entry = replace(entry, error=f"{entry.error}; to skip it, add {self.exclusions.format_flag(source.file)}")
+            exclusion = self.exclusions.format_flag(source.file)
+            entry = replace(entry, error=f"{entry.error}; if you never deploy it, add {exclusion}")
         if problem.is_template:
             if (entry.file, entry.gap) in self._broken_templates:
                 return
@@ -312,6 +313,11 @@ class PodFinder:
                 has_namespace = get_namespace(obj) or all(inclusion.namespace for inclusion in inclusions)
                 if self._has_pod_without_namespace or not has_namespace:
                     self.account.add(_describe_context(obj, Gap.SCOPE))
+
+
+def _list_flags(selection: InputSelection) -> list[str]:
+    flags = ["-n", selection.namespace] if selection.namespace else []
+    return [*flags, "--download"] if selection.downloader else flags
 
 
 def describe_problem(problem: Problem) -> Unjudged:

@@ -66,7 +66,7 @@ class RenderedInput:
         self.units += _list_overlays(self.builds)
         labelled = [_label(history) for job, history in histories if not job.chart.is_subchart]
         passed = Variant(files=tuple(reader.selection.values))
-        self.gaps = [_excuse_values(gap, passed) for gap in chart_gaps.list_gaps(labelled)]
+        self.gaps = [_excuse_values(gap, passed) for gap in chart_gaps.list_gaps(labelled, keeps_values=True)]
         self.charts = {unit.root: unit.chart for unit in self.units if unit.chart}
         self._by_chart = {os.path.realpath(unit.root): unit for unit in self.units if unit.chart}
         self._by_output = {file: unit for unit in self.units for file in unit.outputs}
@@ -136,8 +136,8 @@ def _label(history: ByMinors) -> chart_gaps.History:
 def _excuse_values(gap: Unjudged, passed: Variant) -> Unjudged:
     """A values file that helm cannot parse is a failed rendering. One that is ``passed`` with ``-f`` stays an error."""
     if gap.gap is Gap.UNREADABLE and gap.file == passed.name:
-        return replace(gap, chart="")
-    return replace(gap, gap=Gap.VALUES_FAILED) if gap.chart and gap.gap is Gap.UNREADABLE else gap
+        return replace(gap, chart="", is_deployed=False)
+    return replace(gap, gap=Gap.VALUES_FAILED) if gap.is_deployed and gap.gap is Gap.UNREADABLE else gap
 
 
 def _list_overlays(sources: Sequence[BuiltSource]) -> Iterator[RenderedUnit]:

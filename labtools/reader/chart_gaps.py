@@ -13,14 +13,17 @@ History = Mapping[str, ChartRendering]
 """The renderings of a chart with the same values, by the labels of their versions, oldest first."""
 
 
-def list_gaps(histories: Sequence[History]) -> Iterator[Unjudged]:
-    """Yield a part for each chart that is empty, and for each rendering that failed. Defaults precede other values."""
+def list_gaps(histories: Sequence[History], *, keeps_values: bool = False) -> Iterator[Unjudged]:
+    """Yield a part for each chart that is empty, and for each rendering that failed. Defaults precede other values.
+
+    A chart that fails with all values is one part. With ``keeps_values``, its deployed values files are parts too.
+    """
     jobs = [_get_last(history).job for history in histories if _has_objects(history)]
     taken = {job.variant.name for job in jobs if job.variant.fit is not Fit.UNLIKELY}
     for variants in group_pairs((_get_last(history).job.chart.folder, history) for history in histories).values():
         kept = [history for history in variants if not _is_wrong_guess(history, variants[0], taken)]
         is_subchart = _get_last(variants[0]).job.chart.is_subchart
-        yield from _list_subchart_gaps(kept) if is_subchart else _list_chart_gaps(kept)
+        yield from _list_subchart_gaps(kept) if is_subchart else _list_chart_gaps(kept, keeps_values)
 
 
 def _has_objects(history: History) -> bool:
@@ -40,39 +43,47 @@ def _is_wrong_guess(history: History, defaults: History, taken: set[str]) -> boo
     return variant.fit is Fit.UNLIKELY or (variant.name in taken and last.error == _get_last(defaults).error)
 
 
-def _list_chart_gaps(variants: Sequence[History]) -> list[Unjudged]:
+def _list_chart_gaps(variants: Sequence[History], keeps_values: bool) -> list[Unjudged]:
     """Return the failures of a chart. Its defaults need not render if deployed values do."""
     first = _get_last(variants[0]).job
     if all(rendering.is_empty and not rendering.error for history in variants for rendering in history.values()):
         return [Unjudged(Gap.EMPTY, first.chart.folder, CHART)]
     failures = [
-        _blame_values(failure, history, variants) for history in variants if (failure := _describe_variant(history))
+        _add_values(failure, history, is_first=history is variants[0])
+        for history in variants
+        if (failure := _describe_variant(history))
     ]
     rendered = [_get_last(history).job.variant for history in variants if _has_objects(history)]
     if any(variant.role is Role.DEPLOYED and variant.fit is not Fit.UNLIKELY for variant in rendered):
         return [part for part in failures if (part.gap, part.noun) != (Gap.VALUES_FAILED, CHART)]
     if len(failures) == len(variants) and len({part.gap for part in failures}) == 1:
         # All values have failed for one reason, which is thus the chart's.
-        failures = failures[:1]
+        roles = (_get_last(history).job.variant.role for history in variants[1:])
+        deployed = [part for part, role in zip(failures[1:], roles, strict=True) if role is Role.DEPLOYED]
+        failures[1:] = deployed if keeps_values and failures[0].gap is Gap.VALUES_FAILED else []
     if all(_get_last(history).error for history in variants) and failures[0].gap is Gap.VALUES_FAILED:
         gap = Gap.CHART_FAILED if first.variant.role is Role.DEPLOYED else Gap.INCOMPLETE_BASE
-        failures[0] = Unjudged(gap, first.chart.folder, CHART, failures[0].error)
+        failures[0] = replace(failures[0], gap=gap, file=first.chart.folder, noun=CHART, is_deployed=False)
     return failures
 
 
-def _blame_values(failure: Unjudged, history: History, variants: Sequence[History]) -> Unjudged:
-    """Give the failure of a values file its chart, if the file is deployed with that chart and has caused it.
+def _add_values(failure: Unjudged, history: History, *, is_first: bool) -> Unjudged:
+    """Give a failure its chart and its values files, and tell whether those are deployed together.
 
-    One beside the chart is a guess, and one in ``ci`` or ``tests`` may be meant to fail. One that fails as the defaults
-    do only lacks what another file has, if that renders the chart. And a chart need not support old versions.
+    A file beside the chart is a guess, and a file in ``ci`` or ``tests`` may be meant to fail. The first values are
+    the defaults or those of ``-f``, which may be for another chart. And a chart need not support old versions.
     """
     last = _get_last(history)
     variant = last.job.variant
-    has_output = any(not (other.error or other.is_empty) for other in map(_get_last, variants))
-    is_excused = not last.error or (has_output and last.error == _get_last(variants[0]).error)
-    is_deployed = variant.fit is Fit.CERTAIN and variant.role is Role.DEPLOYED and not is_excused
-    is_blamed = failure.noun == VALUES_FILE and (is_deployed or failure.gap is not Gap.VALUES_FAILED)
-    return replace(failure, chart=last.job.chart.folder) if is_blamed else failure
+    if failure.noun != VALUES_FILE:
+        return replace(failure, chart=last.job.chart.folder)
+    is_own = variant.fit is Fit.CERTAIN and variant.role is Role.DEPLOYED and not is_first
+    return replace(
+        failure,
+        chart=last.job.chart.folder,
+        values_files=tuple(file.name for file in variant.files),
+        is_deployed=failure.gap is not Gap.VALUES_FAILED or (is_own and bool(last.error)),
+    )
 
 
 def _list_subchart_gaps(variants: Sequence[History]) -> Iterator[Unjudged]:

@@ -28,7 +28,7 @@ _SHARED_NAME = re.compile(r"contains \S+ \S*[Rr]elease\.?Name")
 
 
 class RenderingJob(NamedTuple):
-    """A chart with some values, for a ``version`` or for the server of a ``kubeconfig``.
+    """A chart with some values, for a ``version``. With a ``kubeconfig``, helm asks the server of that version.
 
     A release for a server is named after its chart, and so is one that ``is_named``. Any other keeps helm's
     placeholder, which is a part of the fingerprints of a scan.
@@ -70,7 +70,7 @@ def render_all(jobs: Sequence[RenderingJob], selection: InputSelection) -> list[
             names = ", ".join(job.chart.chart.list_missing())
             error = f"found in Chart.yaml, but missing in charts/ directory: {names}"
         elif error:
-            error = explain_error(error, job.chart.chart, job.variant.files, job.version)
+            error = explain_error(error, call, job.variant.files)
         output = result.output
         renderings.append(
             ChartRendering(job=job, call=call, output=output, error=error, gap=gap, is_empty=not output.strip())

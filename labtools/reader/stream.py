@@ -36,7 +36,7 @@ from labtools.reader.objects import has_object
 from labtools.reader.parts import DeployedUnit, Role
 from labtools.reader.sources import Excerpt, Source
 from labtools.reader.walk import STDIN, InputReader
-from labtools.unjudged.gaps import CHART, Gap, Unjudged
+from labtools.unjudged.gaps import ARCHIVE, CHART, Gap, Unjudged
 
 _ARCHIVES = (".tgz", ".tar", ".zip", ".gz", ".bz2", ".xz", ".zst")
 _GENERATORS = (".jsonnet", ".libsonnet", ".tf")
@@ -159,7 +159,7 @@ class _Files:
         is_expected = is_named or is_resource or name.endswith(SUFFIXES)
         if not is_expected and name.endswith(_ARCHIVES):
             is_chart = not self._reader.known_charts.find(os.path.dirname(path)) and is_packed_chart(path)
-            return None, Unjudged(Gap.OTHER_FORMAT, file, CHART if is_chart else "archive")
+            return None, Unjudged(Gap.OTHER_FORMAT, file, CHART if is_chart else ARCHIVE)
         if not is_expected and (not os.path.isfile(path) or is_binary(path)):
             return None
         if not (is_named or os.path.isfile(path)) and is_special_file(path):

@@ -13,7 +13,7 @@ from labtools.scan.diagnosis import ScanDiagnosis
 from labtools.scan.messages import describe_rule, format_message, format_overlays, join_fixes
 from labtools.unjudged.gaps import Gap, Unjudged
 from labtools.unjudged.unevaluated import format_advice, format_count, format_entry, format_omissions
-from labtools.unjudged.wording import WORDS
+from labtools.unjudged.wording import get_words
 
 _SCHEMA = "https://docs.oasis-open.org/sarif/sarif/v2.1.0/errata01/os/schemas/sarif-schema-2.1.0.json"
 
@@ -73,7 +73,7 @@ def _render_unevaluated_row(entry: Unjudged) -> str:
     if entry.command:
         code = printable(entry.command).replace("`", "")
         command = escape_outside_code(f"`{code}`")
-    return f"| {escape_literal(format_entry(entry))} | {WORDS[entry.gap].reason} | {command} |"
+    return f"| {escape_literal(format_entry(entry))} | {get_words(entry).reason} | {command} |"
 
 
 def render_sarif(report: Report, version: str) -> JSON:

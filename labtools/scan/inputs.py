@@ -55,6 +55,8 @@ class Scan:
         self._minors = AFFECTED_MINORS if minor is None else (minor,)
         self._finder = PodFinder(reader, "scan", versions=[f"1.{number}.0" for number in self._minors])
         self.report = Report(minor=minor, namespace=namespace, account=self._finder.account)
+        if minor is not None:
+            self.report.account.flags = [*self.report.account.flags, "--cluster-version", f"1.{minor}"]
         self._templates = templates
         self._pods = PodDiagnoses(self._finder, self.report)
         self._named: dict[str, NamedChart] = {}
@@ -161,7 +163,7 @@ class Scan:
         self._named_paths.update(map(os.path.realpath, [chart, *(entry.path for entry in values)]))
         self._finder.scopes.origins.add_named(file)
         self.add_source(Source.from_file(named.manifests, file))
-        for entry in named.list_unevaluated():
+        for entry in named.output.list_gaps(self.report.account.format_chart_command(chart, ["VALUES.yaml"])):
             self.report.account.add(entry)
 
     def add_cluster(self, cluster: ClusterReader) -> None:
@@ -215,7 +217,7 @@ class Scan:
             return False
         if entry.gap is Gap.SCOPE:
             return entry.subject is not None and entry.subject.kind == "LimitRange"
-        if entry.noun == CHART or entry.chart:
+        if entry.noun == CHART or entry.is_deployed:
             return os.path.realpath(entry.file) not in self._named_paths
         return True
 

@@ -1,7 +1,6 @@
 """Render a chart for ``--helm``, with the user's plugins and repositories, and account for its templates."""
 
 import os
-import shlex
 from collections.abc import Sequence
 from contextlib import ExitStack
 from dataclasses import replace
@@ -9,7 +8,6 @@ from pathlib import Path
 
 from lab.core.model import UsageError
 from lab.core.signals import scratch_directory
-from lab.manifest.read import format_argument
 from labtools import links
 from labtools.external import programs
 from labtools.external.programs import Access, Fault, ToolResult
@@ -23,7 +21,6 @@ from labtools.helm.values_files import ValuesFile
 from labtools.reader.charts import download_dependencies
 from labtools.reader.walk import InputSelection
 from labtools.scan.other_values import OtherValues
-from labtools.unjudged.gaps import Unjudged
 from labtools.unjudged.wording import INSTALL_HELM
 
 
@@ -44,7 +41,9 @@ class NamedChart:
         calls = {group: replace(call, version=f"1.{group[-1]}.0") for group in groups}
         results = dict(zip(groups, run_templates(list(calls.values()), access=Access.EVERYTHING), strict=True))
         errors = {
-            group: explain_error(outcome.error, local, values) for group, outcome in results.items() if outcome.error
+            group: explain_error(outcome.error, calls[group], values)
+            for group, outcome in results.items()
+            if outcome.error
         }
         self.refusal = helm.describe_failure(errors, len(groups)) if errors else ""
         """Helm's reason, if ``kubeVersion`` excludes a version."""
@@ -68,11 +67,6 @@ class NamedChart:
         elif len(minors) > 1 and (is_partial or "kubeVersion" in message):
             message += "; name your version with --cluster-version"
         raise UsageError(message)
-
-    def list_unevaluated(self) -> list[Unjudged]:
-        """Return the templates whose pods were not rendered."""
-        command = shlex.join(["lab", "scan", f"--helm={format_argument(self.name)}", "--values=VALUES.yaml"])
-        return list(self.output.list_gaps(command))
 
     def prepare_trials(self, stack: ExitStack) -> OtherValues:
         """Return its trials. They may use a temporary copy, which lasts as long as ``stack``."""

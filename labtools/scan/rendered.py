@@ -1,12 +1,10 @@
 """Complete the findings in the output of helm and Kustomize: their lines, and what other values would render."""
 
-import shlex
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import ExitStack
 from functools import partial
 from pathlib import Path
 
-from lab.manifest.read import format_argument
 from labtools.helm.charts import name_in_chart
 from labtools.pods.finder import PodFinder
 from labtools.reader.chart_files import list_unpacked_charts
@@ -65,13 +63,11 @@ class RenderedFindings:
             unpacked = {} if named.has_values else list_unpacked_charts(named.name, named.output.chart)
             by_chart |= {folder: values_finder.list_files(folder, chart) for folder, chart in unpacked.items()}
         listed = {*used, *(entry.file for entry in report.account.unevaluated)}
-        flags = [f"--namespace={report.namespace}"] if report.namespace else []
-        flags += [f"--cluster-version=1.{minor}" for minor in report.minors]
         for name, files in by_chart.items():
             for file in sorted(files, key=Path):
                 is_outside = name_in_chart(file, name).startswith("../") and not self._finder.listing.has(file)
                 if not (is_outside or file in listed or self._finder.exclusions.exclude(file)):
-                    command = shlex.join(["lab", "scan", *flags, f"--helm={format_argument(name)}", f"--values={file}"])
+                    command = report.account.format_chart_command(name, [file])
                     report.account.add(Unjudged(Gap.VALUES_UNUSED, file, VALUES_FILE, command=command))
 
     def _locate_named_findings(self) -> None:

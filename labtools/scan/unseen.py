@@ -1,21 +1,38 @@
-"""Decide which gaps keep a scan from passing, and say how to close each."""
+"""Decide which unscanned input keeps a scan from passing, and give remedies that hide no finding.
+
+helm merges all ``-f`` files of a scan, so the values of one environment can fill the empty ``resources`` of another.
+Whatever needs values therefore gets a command of its own, and never flags for the present scan.
+"""
 
 import os
-import shlex
+import shutil
 from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
 
 from lab.core.texts import printable
-from lab.manifest.read import quote_argument
 from labtools.helm.charts import CHART_FILE
 from labtools.kustomize.kustomizations import find_file_name
-from labtools.reader.walk import InputSelection
-from labtools.unjudged.exclusions import Exclusions
-from labtools.unjudged.gaps import CHART, KUSTOMIZATION, Gap, Unjudged
+from labtools.reader.walk import InputReader, InputSelection
+from labtools.unjudged.account import InputAccount
+from labtools.unjudged.gaps import CHART, KUSTOMIZATION, VALUES_FILE, Gap, Unjudged
 from labtools.unjudged.unevaluated import SHOWN
-from labtools.unjudged.wording import INSTALL_HELM, INSTALL_KUBECTL, WORDS
+from labtools.unjudged.wording import INSTALL_HELM, INSTALL_KUBECTL, get_words
 
-_DOWNLOADS = (Gap.REMOTE_BASE, Gap.REMOTE_DEPENDENCY)
-_FAILURES = (Gap.TOOL_FAILED, Gap.BUILD_FAILED, Gap.CHART_FAILED, Gap.NO_LONGER_RENDERS, *_DOWNLOADS)
+_FAILURES = (
+    Gap.TOOL_FAILED, Gap.BUILD_FAILED, Gap.CHART_FAILED, Gap.NO_LONGER_RENDERS, Gap.REMOTE_BASE, Gap.REMOTE_DEPENDENCY
+)  # fmt: skip
+_PASS_VALUES = "Correct that. If values are missing, put only those in FILE, and scan it separately:"
+_REMEDIES = {
+    Gap.LINK: "If you trust the target of the link, name that target as an argument too.",
+    Gap.TOOL_FAILED: "Repeat the scan with free memory and disk.",
+    Gap.NO_LONGER_RENDERS: "Name your version of Kubernetes with --cluster-version.",
+    Gap.NOT_RENDERED: "Add --render.",
+    Gap.REMOTE_BASE: "Add --download.",
+    Gap.REMOTE_DEPENDENCY: "Add --download.",
+    Gap.OTHER_FORMAT: "Scan it separately, with -f for your values:",
+    Gap.CHART_FAILED: _PASS_VALUES,
+    Gap.VALUES_FAILED: _PASS_VALUES,
+}
 
 
 def is_unseen(part: Unjudged, selection: InputSelection, *, accepts_templates: bool) -> bool:
@@ -29,37 +46,68 @@ def is_unseen(part: Unjudged, selection: InputSelection, *, accepts_templates: b
     if part.gap in (Gap.LINK, Gap.TOOL_MISSING):
         return True
     is_unrendered_chart = part.noun == CHART and part.gap in (Gap.NOT_RENDERED, Gap.OTHER_FORMAT)
-    return not accepts_templates and (is_unrendered_chart or part.gap in _FAILURES or bool(part.chart))
+    return not accepts_templates and (is_unrendered_chart or part.gap in _FAILURES or part.is_deployed)
 
 
-def format_unseen(parts: Sequence[Unjudged], exclusions: Exclusions, *, details: bool) -> Iterator[str]:
-    """Yield a heading, and a line for each part with its path and its remedies."""
-    shown = parts if details else parts[:SHOWN]
-    if parts:
-        yield "Not scanned:" if len(shown) == len(parts) else f"Not scanned (--details lists all {len(parts)}):"
+def format_unseen(
+    parts: Sequence[Unjudged], account: InputAccount, reader: InputReader, *, details: bool
+) -> Iterator[str]:
+    """Yield a heading, and each part with its cause and its remedies."""
+    if not parts:
+        return
+    failed_charts = {part.file for part in parts if part.gap is Gap.CHART_FAILED}
+    entries = [part for part in parts if not (part.gap is Gap.VALUES_FAILED and part.chart in failed_charts)]
+    shown = entries if details else entries[:SHOWN]
+    rest = f" (--details lists all {len(entries)})" if len(shown) < len(entries) else ""
+    yield f"Not scanned, which fails the scan{rest}:"
+    advisor = _Advisor(account, reader, offers_templates=all(part.gap is Gap.BUILD_FAILED for part in parts))
     for part in shown:
-        cause = part.error.rstrip(".") or WORDS[part.gap].reason
-        yield printable(f"  {part.noun} {part.file}: {cause}. {_advise(part, exclusions)}")
+        cause = part.error.rstrip(".") or get_words(part).reason
+        yield printable(f"  {part.noun} {part.file}: {cause}.")
+        yield from (printable(f"    {line}") for line in advisor.advise(part))
+    if any(part.gap is not Gap.TOOL_MISSING for part in shown):
+        yield "--exclude is for what is never deployed, or is scanned by another command."
 
 
-def _advise(part: Unjudged, exclusions: Exclusions) -> str:
-    exclusion = exclusions.format_flag(_choose_excluded(part))
-    if part.gap is Gap.LINK:
-        return f"If you trust its target, name that as an argument too. Or add {exclusion}"
-    if part.gap is Gap.TOOL_MISSING:
-        return f"To render it, {INSTALL_KUBECTL if part.noun == KUSTOMIZATION else INSTALL_HELM}"
-    *flags, last = filter(None, [_suggest_flags(part), exclusion, "--templates"])
-    return f"Add {', '.join(flags)} or {last}"
+@dataclass(frozen=True)
+class _Advisor:
+    account: InputAccount
+    reader: InputReader
+    offers_templates: bool
+    """That flag also excuses charts, whose files as they are written need not show what the values add."""
 
+    def advise(self, part: Unjudged) -> Iterator[str]:
+        """Yield the remedies of a part, the one that scans most of it first."""
+        if part.gap is Gap.TOOL_MISSING:
+            # With --download, the helmCharts of a kustomization need helm too.
+            lacks_only_helm = shutil.which("kubectl") and not shutil.which("helm")
+            lacks_kubectl = part.noun == KUSTOMIZATION and not lacks_only_helm
+            yield f"To render it, {INSTALL_KUBECTL if lacks_kubectl else INSTALL_HELM}"
+            return
+        commands = self._list_commands(part)
+        if part.gap is not Gap.BUILD_FAILED:
+            yield _REMEDIES[part.gap]
+        else:
+            yield "Correct that. If it only needs flags, scan it separately:" if commands else "Correct that."
+        yield from (f"  {command}" for command in commands)
+        if self.offers_templates:
+            yield "Or add --templates, which scans its files unrendered, and excuses every failed rendering."
+        path = _choose_excluded(part)
+        exclusions = self.reader.listing.exclusions
+        if exclusions.is_ambiguous(path):
+            yield "To exclude only this, run the scan from a directory above all of its arguments."
+        else:
+            opening = "Then add to this scan:" if commands else "If you never deploy it, add"
+            yield f"{opening} {exclusions.format_flag(path)}"
 
-def _suggest_flags(part: Unjudged) -> str:
-    if part.chart:
-        return f"--helm {quote_argument(part.chart)} -f {shlex.quote(part.file)} -f FILE"
-    if part.gap in (Gap.NOT_RENDERED, *_DOWNLOADS):
-        return WORDS[part.gap].flags or ""
-    if part.noun != CHART:
-        return ""
-    return f"--helm {quote_argument(part.file)}" + ("" if part.gap is Gap.OTHER_FORMAT else " -f FILE")
+    def _list_commands(self, part: Unjudged) -> list[str]:
+        """Return the commands that scan all that the exclusion of a part leaves out, such as a chart's values files."""
+        if part.gap is Gap.CHART_FAILED:
+            failed = self.account.select(Gap.VALUES_FAILED)
+            others = [entry for entry in failed if entry.noun == VALUES_FILE and entry.chart == part.file]
+            return [entry.command for entry in (part, *others)]
+        needs_flags = part.gap is Gap.BUILD_FAILED and self.reader.kustomizations.needs_flags(part.file)
+        return [part.command] if needs_flags or part.gap in (Gap.VALUES_FAILED, Gap.OTHER_FORMAT) else []
 
 
 def _choose_excluded(part: Unjudged) -> str:

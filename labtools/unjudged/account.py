@@ -1,14 +1,16 @@
 """All that the search for pods has not judged. `lab scan`, `lab why` and `lab try` derive their lists from it."""
 
-from collections.abc import Callable, Collection
+import shlex
+from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass, field, replace
 
 from lab.core.model import JSON
 from lab.core.texts import format_file_name
-from lab.manifest.read import quote_argument
-from labtools.unjudged.gaps import Gap, Unjudged
-from labtools.unjudged.wording import WORDS
+from lab.manifest.read import format_argument
+from labtools.unjudged.gaps import CHART, Gap, Unjudged
+from labtools.unjudged.wording import get_words
 
+_SCAN = "lab scan"
 _ERRORS = (Gap.UNREADABLE, Gap.NO_OBJECT, Gap.PARTLY_READ)
 _UNLISTED = (*_ERRORS, Gap.TEST, Gap.VALUES_UNUSED)
 
@@ -18,7 +20,9 @@ class InputAccount:
     """The ``entries`` in the order of the input, and the paths that are ``excluded``."""
 
     excluded: Collection[str] = ()
-    program: str = "lab scan"
+    program: str = _SCAN
+    flags: Sequence[str] = ()
+    """Those that a suggested command repeats, because its answer could differ without them, such as ``-n shop``."""
     entries: dict[Unjudged, None] = field(default_factory=dict)
 
     def add(self, entry: Unjudged) -> None:
@@ -29,12 +33,24 @@ class InputAccount:
 
     def _suggest_command(self, entry: Unjudged) -> str:
         """Without a remedy, only the cluster has the answer."""
-        words = WORDS[entry.gap]
+        words = get_words(entry)
+        if entry.chart and entry.gap in (Gap.CHART_FAILED, Gap.VALUES_FAILED):
+            return self.format_chart_command(entry.chart, [*entry.values_files, "FILE"])
+        if (entry.gap, entry.noun) == (Gap.OTHER_FORMAT, CHART) and self.program == _SCAN:
+            return self.format_chart_command(entry.file)
         if words.flags is not None:
-            return f"{self.program} {quote_argument(entry.file)} {words.flags}".rstrip()
+            return f"{self.program} {shlex.join([format_argument(entry.file), *words.flags, *self.flags])}"
         if words.remedy:
-            return words.command.format(program=self.program, flags="").rstrip()
-        return "lab scan --live" if self.program == "lab scan" else "lab why --live"
+            return words.command.format(program=self.program, flags=shlex.join(self.flags)).rstrip()
+        return "lab scan --live" if self.program == _SCAN else "lab why --live"
+
+    def format_chart_command(self, chart: str, values_files: Sequence[str] = ()) -> str:
+        """Return the command that renders only one chart, such as ``lab scan --helm shop -f prod.yaml -n shop``."""
+        arguments = ["--helm"] if self.program == _SCAN else []
+        arguments.append(format_argument(chart))
+        for file in values_files:
+            arguments += ["-f", format_argument(file)]
+        return f"{self.program} {shlex.join([*arguments, *self.flags])}"
 
     def add_error(self, file: str, line: int | None, error: str) -> None:
         """Record an error that may hide a pod."""

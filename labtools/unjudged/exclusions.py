@@ -57,6 +57,11 @@ class Exclusions:
         pattern = f"/{names[0]}" if names else os.path.basename(path)
         return f"--exclude {shlex.quote(_WILDCARD.sub(r'\\\g<0>', pattern))}"
 
+    def is_ambiguous(self, path: str) -> bool:
+        """Return whether that flag would leave out another path too, as ``/Chart.yaml`` does if two roots have one."""
+        matches = {base / name for name in self._list_names(path)[:1] for base in self._bases}
+        return sum(map(os.path.lexists, matches)) > 1
+
     def _list_names(self, path: str) -> list[str]:
         absolute = Path(os.path.abspath(path))
         return [absolute.relative_to(base).as_posix() for base in self._bases if base in absolute.parents]

@@ -6,6 +6,7 @@ from dataclasses import KW_ONLY, dataclass
 
 from lab.manifest.workloads import Title
 
+ARCHIVE = "archive"
 CHART = "Helm chart"
 KUSTOMIZATION = "kustomization"
 TEMPLATE = "template"
@@ -109,7 +110,10 @@ class Unjudged:
     command: str = ""
     """One that gives the answer for it."""
     chart: str = ""
-    """The chart that a values file breaks, unless nobody may deploy the two together."""
+    """The chart that helm could not render with the ``values_files``."""
+    values_files: tuple[str, ...] = ()
+    is_deployed: bool = False
+    """Whether it is a values file that breaks a chart with which it may be deployed."""
 
 
 def list_distinct(parts: Iterable[Unjudged]) -> list[Unjudged]:

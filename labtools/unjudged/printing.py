@@ -48,8 +48,11 @@ def show_summary(account: InputAccount, entries: Collection[Unjudged], *, follow
     show_problems(problem for problem in account.problems if problem.gap is not Gap.NO_OBJECT)
     if entries:
         console.show("Not evaluated (--details lists them):", "yellow")
-    for remedy in format_remedies(entries):
-        _show_wrapped(remedy, "  ")
+    for text, command in format_remedies(entries):
+        _show_wrapped(text, "  ")
+        if command:
+            # The first half of a wrapped command can be a command with another answer.
+            console.show_line(f"    Use: {command}")
     _show_wrapped(format_omissions(account))
 
 

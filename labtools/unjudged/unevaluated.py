@@ -9,7 +9,7 @@ from lab.core.model import JSON
 from lab.core.texts import printable
 from labtools.unjudged.account import InputAccount
 from labtools.unjudged.gaps import TEMPLATE, Gap, Unjudged
-from labtools.unjudged.wording import MAX_NAMED, WORDS, count_nouns, describe_unjudged
+from labtools.unjudged.wording import MAX_NAMED, Words, count_nouns, describe_unjudged, get_words
 
 SHOWN = 10
 """The most entries of a group without --details."""
@@ -24,7 +24,7 @@ def format_entry(entry: Unjudged) -> str:
 
 def format_advice(entry: Unjudged) -> str:
     """Return the reason and the command."""
-    reason = WORDS[entry.gap].reason
+    reason = get_words(entry).reason
     return printable(f"{reason}: {entry.command}" if entry.command else reason)
 
 
@@ -52,33 +52,34 @@ def format_omissions(account: InputAccount) -> str:
     return " ".join(sentences)
 
 
-def format_remedies(entries: Iterable[Unjudged]) -> Iterator[str]:
-    """Yield a line for each reason, with the number of its entries, the first file, and what to do about it."""
-    for gap, members in _group_by_gap(entries).items():
+def format_remedies(entries: Iterable[Unjudged]) -> Iterator[tuple[str, str]]:
+    """Yield a text for each reason, with the number of its entries and the first file, and the command to use."""
+    for words, members in _group_by_reason(entries).items():
         first = min(members, key=lambda entry: entry.file)
-        advice = _state_remedy(gap) or f"Use: {printable(first.command)}"
+        remedy = _state_remedy(words)
         files = name_files((entry.file for entry in members), 1)
-        yield f"{count_nouns(members)} ({files}): {WORDS[gap].reason}. {advice}"
+        error = f": {printable(first.error).rstrip('.')}" if first.chart and len(members) == 1 else ""
+        text = f"{count_nouns(members)} ({files}): {words.state_reason(members)}{error}. {remedy}"
+        yield text.rstrip(), "" if remedy else printable(first.command)
 
 
-def _state_remedy(gap: Gap) -> str:
+def _state_remedy(words: Words) -> str:
     """Return the sentence that closes a gap, unless that takes a command."""
-    words = WORDS[gap]
     return "" if words.command else words.remedy[:1].upper() + words.remedy[1:]
 
 
-def _group_by_gap(entries: Iterable[Unjudged]) -> dict[Gap, list[Unjudged]]:
-    return group_pairs((entry.gap, entry) for entry in sorted(entries, key=lambda entry: entry.gap.value))
+def _group_by_reason(entries: Iterable[Unjudged]) -> dict[Words, list[Unjudged]]:
+    return group_pairs((get_words(entry), entry) for entry in sorted(entries, key=lambda entry: entry.gap.value))
 
 
 def format_groups(
     entries: Iterable[Unjudged], *, details: bool = False, width: int = sys.maxsize
 ) -> Iterator[tuple[str, bool]]:
     """Yield lines that list the entries by reason, and whether each is a heading. Other lines must not be wrapped."""
-    for gap, members in _group_by_gap(entries).items():
+    for words, members in _group_by_reason(entries).items():
         yield "", False
-        remedy = "" if members[0].command else _state_remedy(gap)
-        yield f"Not evaluated, because {WORDS[gap].reason} ({len(members)}). {remedy}".rstrip(), True
+        remedy = "" if members[0].command else _state_remedy(words)
+        yield f"Not evaluated, because {words.state_reason(members)} ({len(members)}). {remedy}".rstrip(), True
         for line in _format_members(members, width, details=details):
             yield line, False
 

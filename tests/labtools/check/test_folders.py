@@ -168,7 +168,7 @@ CASES = {
     "a namespace without pods": Case(
         {"a.yaml": join(write_policy(name="a, namespace: edge"), EMPTY_BLOCK)},
         1,
-        "1 object is in another namespace",
+        "1 object in another namespace",
         f". -n edge {BOTH}",
     ),
     "an empty version": Case({"a.yaml": POLICY}, 2, "has an empty item", f". --versions={OLD},"),
@@ -177,10 +177,12 @@ CASES = {
         {"locked.yaml": b"\0GITCRYPT\0" + bytes(range(256)), "a.yaml": VALID}, 1, "locked.yaml: not a text file"
     ),
     "an unreadable file beside a rejection": Case(
-        {"b.yaml": f"{SETTINGS}data: [", "a.yaml": POLICY}, 1, "1 object newly rejected, 1 part of the input not judged"
+        {"b.yaml": f"{SETTINGS}data: [", "a.yaml": POLICY}, 1, "1 object newly rejected, 1 file not judged"
     ),
     "no definition": Case(
-        {"a.yaml": join(VALID, gauge("none.example", size=".inf"))}, 0, "1 object lacks its CRD. Passed: 1 of 2 objects"
+        {"a.yaml": join(VALID, gauge("none.example", size=".inf"))},
+        0,
+        "1 object without its CRD. Passed: 1 of 2 objects",
     ),
     "a definition in each environment": Case(
         {
@@ -210,7 +212,7 @@ CASES = {
             )
         },
         0,
-        "1 object has conflicting CRDs",
+        "1 object with conflicting CRDs",
     ),
     "a rejection by one of two equally near definitions": Case(
         {
@@ -315,7 +317,7 @@ CASES = {
             "inject.yaml": write_object("Deployment", "web", "apps/v1"),
         },
         0,
-        "1 object is a patch",
+        "1 object that is a patch",
         f". {ONE}",
     ),
     "SOPS in a kustomization": Case(
@@ -325,7 +327,7 @@ CASES = {
             "b.yaml": write_object("Secret", "a", rest=SOPS),
         },
         0,
-        "1 object is encrypted",
+        "1 object that is encrypted",
         f". {ONE}",
     ),
     "a base that its overlay corrects": Case(
@@ -346,7 +348,7 @@ CASES = {
             "dev/kustomization.yaml": "resources: [../base]\npatches: [{path: open.yaml}]",
         },
         0,
-        "1 object is an incomplete base",
+        "1 object that is an incomplete base",
         f". {ONE}",
     ),
     "a remote base": Case(
@@ -396,10 +398,10 @@ CASES = {
     "values that no chart can decode": Case(
         SWITCHES | {"values-eu.yaml": "fixed: maybe"},
         0,
-        "1 values file not judged. Passed: 2 of 2 objects compared; 1 part",
+        "Not judged: 1 values file. Passed: 2 of 2 objects compared; 1 values file",
     ),
     "values that no chart can decode, on one version": Case(
-        SWITCHES | {"values-eu.yaml": "fixed: maybe"}, 0, "Gaps: 1 values file not judged.", f". {ONE}"
+        SWITCHES | {"values-eu.yaml": "fixed: maybe"}, 0, "Not judged: 1 values file.", f". {ONE}"
     ),
     "broken values beside two charts": Case(SWITCHES | {"values-eu.yaml": "fixed: ["}, 1, "Failed: 1 part of"),
     "a chart that is malformed with any values": Case(
@@ -799,4 +801,4 @@ def test_a_definition_that_is_never_served_leaves_its_resources_unjudged(check):
     approved = "io, annotations: {api-approved.kubernetes.io: unapproved}}"
     definition = write_definition("storage.k8s.io", "v9").replace("io}", approved, 1)
     code, output, _ = check({"a.yaml": join(definition, gauge("storage.k8s.io", "v9"))}, f". {ONE}")
-    assert (code, "1 object has a CRD that is not served" in output) == (0, True)
+    assert (code, "1 object whose CRD is not served" in output) == (0, True)

@@ -52,7 +52,7 @@ def test_a_new_rejection_has_the_line_of_its_field_and_fails(check):
         "Gauge a (a.yaml:5); also: Gauge b (b.yaml:5) "
         "Not judged - Because the input lacks its CRD. Add the CRDs: kubectl get crds -o yaml > crds.yaml "
         "Gauge d (d.yaml:1) "
-        "Gaps: 1 object lacks its CRD. Correct that before the upgrade. "
+        "Not judged: 1 object without its CRD. Correct that before the upgrade. "
         "Failed: 2 objects newly rejected; 3 of 4 objects compared; no pod was judged."
     )
     assert (code, document["failures"]) == (1, ["2 objects newly rejected"])
@@ -113,11 +113,15 @@ def test_a_new_rejection_has_the_line_of_its_field_and_fails(check):
         ((UNDEFINED,), "could judge no object. Not judged", 1),
         ((ACCEPTED, UNDEFINED), "Newly rejected - no matches for kind", 1),
         ((UNSERVED, ACCEPTED), "1 object is newly accepted", 0),
-        ((UNSERVED, UNSERVED), "Gauge a (a.yaml:1): no matches for kind Gaps: 1 object was never validated", 1),
-        ((ACCEPTED, REFUSED), "1 object has a CRD that is not served", 1),
+        (
+            (UNSERVED, UNSERVED),
+            "Gauge a (a.yaml:1): no matches for kind Not judged: 1 object that was never validated",
+            1,
+        ),
+        ((ACCEPTED, REFUSED), "1 object whose CRD is not served", 1),
         (
             (ACCEPTED, FAILED),
-            "without a verdict. Repeat the check. Gauge a (a.yaml:1): v1.35.0: etcd is down Gaps: 1 object",
+            "without a verdict. Repeat the check. Gauge a (a.yaml:1): v1.35.0: etcd is down Not judged: 1 object",
             1,
         ),
         ((ACCEPTED, None), "Incomplete: no answer from v1.35.0; 1 of 1 object judged;", 5),
@@ -180,9 +184,9 @@ def test_a_document_without_metadata_that_no_version_serves_configures_a_tool(ch
     code, text, _ = check(
         {"a.yaml": "apiVersion: lint/v1\nkind: Rules", "b.yaml": gauge("b")}, a=(UNSERVED,), b=(ACCEPTED,)
     )
-    assert (code, text.rpartition("Gaps: ")[2]) == (
+    assert (code, text.rpartition("Not judged: ")[2]) == (
         0,
-        "1 object configures a tool. Passed: 1 of 2 objects judged; 1 part not judged; no pod was judged.",
+        "1 object that is a configuration file. Passed: 1 of 2 objects judged; 1 object not judged; no pod was judged.",
     )
 
 
@@ -196,7 +200,7 @@ def test_a_conflict_names_the_definitions(check):
 @pytest.mark.parametrize(("command", "flags"), [("check", ""), ("try", "--strict")])
 def test_a_file_that_cannot_be_read_fails(check, command, flags):
     code, text, _ = check({"a.yaml": gauge(), "b.yaml": f"{SETTINGS}data: ["}, flags, command, a=(ACCEPTED, ACCEPTED))
-    assert "1 part of the input not judged" in text
+    assert "1 file not judged" in text
     assert code == 1
 
 

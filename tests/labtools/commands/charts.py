@@ -1,7 +1,9 @@
 """Small charts and kustomizations, a fake helm, and the findings of their scans."""
 
+import io
 import os
 import sys
+import tarfile
 from pathlib import Path
 
 import pytest
@@ -9,6 +11,10 @@ import pytest
 from tests.labtools.commands.input_folder import EMPTY_BLOCK, K, pod, run_json
 
 AFFECTED = pod(spec=EMPTY_BLOCK) + "    resources: {requests: {cpu: 1}}\n"
+CLEAN = AFFECTED.replace(EMPTY_BLOCK, "")
+NEEDS_TAG = CLEAN + '  hostname: {{ required "no tag" .Values.tag }}\n'
+MAY_FAIL = CLEAN + '{{ if .Values.fails }}{{ fail "refused" }}{{ end }}\n'
+TAKES_FIELDS = CLEAN + "{{ with .Values.pod }}{{ toYaml . | nindent 2 }}{{ end }}\n"
 BASE = {"base/web.yaml": pod(spec=EMPTY_BLOCK), f"base/{K}": "resources: [web.yaml]"}
 FAKE_HELM = """\
 import os, re, sys, time
@@ -42,6 +48,14 @@ for template in sorted(chart.glob("**/templates/[!_]*")):
 def chart(name, **templates):
     files = {f"{name}/templates/{key}.yaml": text for key, text in templates.items()}
     return {f"{name}/Chart.yaml": f"apiVersion: v2\nname: {Path(name).name}\nversion: 1.0.0\n", **files}
+
+
+def pack(archive, files):
+    with tarfile.open(archive, "w:gz") as packed:
+        for name, text in files.items():
+            member = tarfile.TarInfo(name)
+            member.size = len(text)
+            packed.addfile(member, io.BytesIO(text.encode()))
 
 
 def list_findings(line):

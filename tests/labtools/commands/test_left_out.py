@@ -88,9 +88,9 @@ def test_a_template_in_a_directory_is_listed_and_a_broken_manifest_is_an_error(s
     write({"web.yaml": pod(), "hack/t.yaml": pod(spec=action)})
 
     code, output = run(f"{subcommand} .")
-    assert (code, output.splitlines()[-1]) == (
+    assert (code, output.splitlines()[-2:]) == (
         0,
-        f"  1 file (hack/t.yaml): the file is a template. Use: COMMAND | lab {subcommand} -",
+        ["  1 file (hack/t.yaml): the file is a template.", f"    Use: COMMAND | lab {subcommand} -"],
     )
     assert run(f"{subcommand} hack/t.yaml")[0] == 2
     write({"hack/t.yaml": pod(metadata='annotations: {a: "{{ b }}"}') + "   args: [\n"})

@@ -42,8 +42,11 @@ def test_a_scan_without_findings_has_one_line_for_each_kind_of_input():
         "  30 Helm releases (release-0.yaml and 29 more): the lab does not render a controller's release.",
         "    Use: lab scan --live",
         "Skipped: 1 test file, 1 unparsable file.",
-        "Not scanned:",
-        "  Helm chart shop: it is not rendered. Add --render, --exclude /shop/Chart.yaml or --templates",
+        "Not scanned, which fails the scan:",
+        "  Helm chart shop: it is not rendered.",
+        "    Add --render.",
+        "    If you never deploy it, add --exclude /shop/Chart.yaml",
+        "--exclude is for what is never deployed, or is scanned by another command.",
     ]
     for flag in ("--details", "--strict"):
         assert all(text in run(f"scan . {flag}")[1] for text in ("lab scan shop --render", "dns.yaml:5"))

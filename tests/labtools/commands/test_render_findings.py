@@ -98,7 +98,7 @@ def test_a_values_file_is_known_by_its_keys_and_its_command_keeps_the_namespace(
     write({**chart("app", web=HEALTHY), "app/values.yaml": "a: 1", "app/prod.yaml": "a: 2", "app/other.yaml": "b: 1"})
 
     [entry] = run_json("scan --helm app -n shop")["unused_values"]
-    assert entry["command"] == "lab scan --namespace=shop --helm=app --values=app/prod.yaml"
+    assert entry["command"] == "lab scan --helm app -f app/prod.yaml -n shop"
 
 
 def generate_repository(rng):
@@ -142,7 +142,7 @@ def test_not_affected_names_the_default_values_and_the_unused_ones(calls):
     assert code == 0
     assert output.startswith("Not affected: 1 pod spec in 1 object, with only the default values of 1 chart.")
     assert [entry["file"] for entry in run_json(line)["unused_values"]] == ["app/ci/a.yaml", "app/values-prod.yaml"]
-    assert "lab scan --helm=app --values=app/ci/a.yaml" in output
+    assert "lab scan --helm app -f app/ci/a.yaml" in output
     assert run("scan app/templates --render --strict") == (0, "Not affected: 1 pod spec in 1 object.\n")
     assert run("scan --helm app -f app/values-prod.yaml") == (0, "Not affected: 1 pod spec in 1 object.\n")
 
@@ -263,7 +263,7 @@ def test_a_url_in_an_argument_is_not_a_file():
 def test_a_command_that_has_just_failed_is_not_suggested(calls):
     write({**chart("app", web=HEALTHY), "app/fails": "", f"k/{K}": "resources: [missing.yaml]"})
 
-    assert list_commands("scan . --render") == ["lab scan app -f FILE", "lab scan --live"]
+    assert list_commands("scan . --render") == ["lab scan --helm app -f FILE", "lab scan --live"]
 
 
 @needs_kubectl

@@ -32,10 +32,8 @@ def test_a_missing_program_comes_last(files, advice, code):
 
     actual, output = run("scan . --render")
 
-    assert (actual, [line.partition("To render it, ")[2] for line in output.splitlines()[-len(advice) :]]) == (
-        code,
-        advice,
-    )
+    last_lines = output.splitlines()[1 - 2 * len(advice) :: 2]
+    assert (actual, last_lines) == (code, [f"    To render it, {text}" for text in advice])
     assert run("scan . --render --strict")[0] == 1
     assert run("scan . --render --templates")[0] == code
     assert advice[0] in run("scan . --render -o codequality")[1]

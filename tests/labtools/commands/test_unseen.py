@@ -1,27 +1,27 @@
 """`lab scan` enters what a team deploys, and passes nothing that it could have seen and has not."""
 
 import contextlib
-import io
 import os
 import random
-import shlex
 import subprocess
-import tarfile
 from pathlib import Path
 
 import pytest
 
-from lab.cli.main import main
 from tests.helpers.programs import needs_helm, needs_kubectl
-from tests.labtools.commands.charts import AFFECTED, chart, list_findings
+from tests.labtools.commands.charts import (
+    AFFECTED,
+    CLEAN,
+    MAY_FAIL,
+    NEEDS_TAG,
+    TAKES_FIELDS,
+    chart,
+    list_findings,
+    pack,
+)
 from tests.labtools.commands.input_folder import EMPTY_BLOCK, K, folder, run, run_json, write  # noqa: F401
 
 pytestmark = [needs_helm, needs_kubectl]
-CLEAN = AFFECTED.replace(EMPTY_BLOCK, "")
-NEEDS_TAG = CLEAN + '  hostname: {{ required "no tag" .Values.tag }}\n'
-MAY_FAIL = CLEAN + '{{ if .Values.fails }}{{ fail "refused" }}{{ end }}\n'
-TAKES_FIELDS = CLEAN + "{{ with .Values.pod }}{{ toYaml . | nindent 2 }}{{ end }}\n"
-REMOTE_DEPENDENCY = "dependencies: [{name: db, version: 1.0.0, repository: 'https://charts.test'}]\n"
 
 
 def link(name, target):
@@ -31,14 +31,6 @@ def link(name, target):
 
 def git(*arguments):
     subprocess.run(["git", *arguments], check=True, capture_output=True)
-
-
-def pack(archive, files):
-    with tarfile.open(archive, "w:gz") as packed:
-        for name, text in files.items():
-            member = tarfile.TarInfo(name)
-            member.size = len(text)
-            packed.addfile(member, io.BytesIO(text.encode()))
 
 
 def test_hidden_folders_are_entered_unless_they_belong_to_a_tool_or_git_ignores_them():
@@ -109,39 +101,6 @@ def test_a_refused_link_to_a_folder_is_only_named():
 
 
 SHOP = chart("in/shop", web=MAY_FAIL) | {"in/shop/values.yaml": "fails: false"}
-UNSEEN = {
-    "chart": (chart("in/shop", web=NEEDS_TAG), "in/shop", "--helm in/shop -f FILE"),
-    "umbrella": (
-        chart("in/shop", web=NEEDS_TAG) | chart("in/shop/charts/db", db=NEEDS_TAG),
-        "in/shop",
-        "--helm in/shop -f FILE",
-    ),
-    "dependency": (
-        SHOP | {"in/shop/Chart.yaml": SHOP["in/shop/Chart.yaml"] + REMOTE_DEPENDENCY},
-        "in/shop",
-        "--download",
-    ),
-    "values": (SHOP | {"in/shop/prod.yaml": "fails: true"}, "in/shop/prod.yaml", "--helm in/shop -f in/shop/prod.yaml"),
-    "broken values": (SHOP | {"in/shop/values-a.yaml": "fails: ["}, "in/shop/values-a.yaml", "--helm in/shop -f"),
-    "build": ({f"in/prod/{K}": "resources: [lost.yaml]"}, "in/prod", f"--exclude /in/prod/{K}"),
-    "remote base": ({f"in/prod/{K}": "resources: [https://git.example/a]"}, "in/prod", "--download"),
-}
-
-
-@pytest.mark.parametrize(("files", "path", "remedy"), UNSEEN.values(), ids=UNSEEN)
-def test_a_failed_rendering_ends_with_its_path_and_its_remedies(files, path, remedy):
-    write({"in/fine.yaml": CLEAN, **files})
-
-    code, output = run("scan in --render")
-
-    last = output.splitlines()[-1]
-    assert (code, f" {path}: " in last, f". Add {remedy}" in last) == (3, True, True)
-    assert last.endswith(" or --templates")
-    exclusion = last[last.index("--exclude") :].removesuffix(" or --templates")
-    assert run(f"scan in --render {exclusion}")[0] == 0
-    assert run("scan in --render --templates")[0] == 0
-    write({"in/fine.yaml": AFFECTED})
-    assert run("scan in --render")[0] == 1
 
 
 def test_helm_closes_the_gap_of_one_chart_and_leaves_the_values_of_the_others():
@@ -170,11 +129,10 @@ SEEN = {
     "empty build": {f"prod/{K}": "resources: []"},
     "component": {f"tls/{K}": "apiVersion: kustomize.config.k8s.io/v1alpha1\nkind: Component\nnamePrefix: a-"},
     "completed defaults": COMPLETED,
-    "values that fail as the defaults do": COMPLETED | {"shop/values-size.yaml": "size: 1"},
     "values beside the chart": chart("shop", web=MAY_FAIL) | {"values-prod.yaml": "fails: true"},
     "values of a test": chart("shop", web=MAY_FAIL) | {"shop/tests/values.yaml": "fails: true"},
     "values for a newer version": COMPLETED
-    | {"shop/Chart.yaml": COMPLETED["shop/Chart.yaml"] + "kubeVersion: '>=1.35.0'", "shop/values-size.yaml": "size: 1"},
+    | {"shop/Chart.yaml": COMPLETED["shop/Chart.yaml"] + "kubeVersion: '>=1.35.0'"},
     "release": {"db.yaml": "apiVersion: helm.toolkit.fluxcd.io/v2\nkind: HelmRelease\nmetadata: {name: db}"},
 }
 
@@ -196,9 +154,8 @@ def test_a_packaged_chart_counts_outside_of_a_chart():
     assert run("scan . --render")[0] == 0
 
     pack("shop.tgz", chart("shop", web=CLEAN))
-    code, output = run("scan . --render")
 
-    assert (code, output.endswith("Add --helm shop.tgz, --exclude /shop.tgz or --templates\n")) == (3, True)
+    assert run("scan . --render")[0] == 3
     assert run("scan . --render --helm shop.tgz")[0] == 0
 
 
@@ -209,15 +166,6 @@ def test_no_flag_excuses_a_refused_link_of_a_kustomization_but_a_hook_passes(fla
 
     assert run(f"scan prod {flags}")[0] == 3
     assert run(f"scan prod/{K}")[0] == 0
-
-
-def test_a_document_is_followed_by_the_remedy_on_standard_error(capsys):
-    write(chart("a [b]", web=CLEAN))
-
-    assert main(["scan", ".", "-o", "sarif"]) == 3
-
-    exclusion = capsys.readouterr().err.rpartition("--render, ")[2].removesuffix(" or --templates\n")
-    assert main(["scan", ".", *shlex.split(exclusion)]) == 0
 
 
 def write_plain(place, manifest):

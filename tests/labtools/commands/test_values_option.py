@@ -105,9 +105,9 @@ def test_the_renderings_grow_with_the_number_of_charts(monkeypatch):
     write_charts(*names)
     write({f"values/{name}.yaml": "name: a" for name in names})
     commands = []
-    format_command = template._format_command
+    format_command = template.format_command
     monkeypatch.setattr(
-        template, "_format_command", lambda call, *rest: commands.append(call) or format_command(call, *rest)
+        template, "format_command", lambda call, *rest: commands.append(call) or format_command(call, *rest)
     )
 
     code, output = run("scan . --render --strict")

@@ -1,5 +1,6 @@
 """Beside a Secret, an error of the real helm or Kustomize keeps its subject."""
 
+import os
 import shutil
 import subprocess
 
@@ -36,8 +37,9 @@ def folder(tmp_path, monkeypatch):
 def render(values=f"password: {PASSWORD}", **templates):
     write_files(write_chart(**templates) | {"my values.yaml": values})
     chart = Chart.open("app")
-    [result] = run_templates([TemplateCall(chart=chart, values=("my values.yaml",))])
-    return explain_error(result.error, chart, [ValuesFile("my values.yaml", "my values.yaml")], "1.37.1")
+    call = TemplateCall(chart=chart, version="1.37.1", namespace="shop", values=(os.path.abspath("my values.yaml"),))
+    [result] = run_templates([call])
+    return explain_error(result.error, call, [ValuesFile("my values.yaml", *call.values)])
 
 
 def build(rest="", literal=f"password={PASSWORD}"):
@@ -73,6 +75,58 @@ def test_a_message_loses_only_its_value():
     assert "adminPW is …" in error
     assert "which OAuth2 refuses" in error
     assert_only_the_command_shows_the_password(error)
+
+
+ADVICE = "No storage class is chosen. Set storage.class to a class of your cluster."
+HELPER = '{{ define "db.secret" }}%s{{ end }}'
+
+
+@pytest.mark.parametrize(
+    "template",
+    [
+        f'{{{{ $problem := "{ADVICE}" }}}}{{{{ fail $problem }}}}',
+        f'{{{{ $problem := printf "%s\\n{ADVICE}" "" }}}}{{{{ required $problem .Values.class }}}}',
+        f'{{{{ define "check" }}}}\n  {ADVICE}\n{{{{ end }}}}{{{{ include "check" . | fail }}}}',
+    ],
+    ids=["variable", "required", "named template"],
+)
+def test_advice_stays_although_its_template_mentions_a_secret_and_the_values_have_its_words(template):
+    mention = '{{ $_ := dict "secret" "class" }}'
+    assert render("mode: cluster", a=SECRET, b=mention + template).endswith(ADVICE)
+
+
+@pytest.mark.parametrize(
+    ("template", "password"),
+    [
+        (HELPER % f'{{{{ default "{PASSWORD}" .Values.other }}}}', PASSWORD),
+        (HELPER % f"{{{{ $word := `{PASSWORD}` }}}}{{{{ $word }}}}", PASSWORD),
+        (HELPER % '{{ .Values.other | default "open the sesame" }}', "open the sesame"),
+        (HELPER % PASSWORD, PASSWORD),
+        (HELPER % f"password: {PASSWORD}", PASSWORD),
+        (HELPER % f"login with '{PASSWORD}' as root", PASSWORD),
+        (HELPER % '{{ print "log in with password=S3saMe9 as root" }}', "S3saMe9"),
+        (HELPER % "open the sesame" + "\nkind: Secret", "open the sesame"),
+    ],
+)
+def test_advice_does_not_show_a_password_from_a_template(template, password):
+    error = render("a: b", a=template, b='{{ fail (printf "the login %s is refused" (include "db.secret" .)) }}')
+
+    assert "the login" in error
+    assert "is refused" in error
+    assert password.split()[-1] not in error
+
+
+def test_a_value_stays_hidden_although_a_template_has_it_as_a_sentence():
+    check = '{{ if eq .Values.password "open the sesame" }}{{ fail .Values.password }}{{ end }}'
+    assert "sesame" not in render("password: open the sesame", a=SECRET, b=check)
+
+
+def test_the_printed_command_has_the_namespace_the_version_and_the_users_paths(tmp_path):
+    condition = 'and (eq .Release.Namespace "shop") (eq .Capabilities.KubeVersion.Version "v1.37.1")'
+    error = render(a=SECRET, b=f'{{{{ fail (ternary .Values.password "another error" ({condition})) }}}}')
+
+    assert_only_the_command_shows_the_password(error)
+    assert str(tmp_path) not in error
 
 
 def test_the_pattern_of_a_schema_stays():

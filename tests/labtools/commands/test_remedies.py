@@ -1,0 +1,286 @@
+"""No remedy that `lab scan` prints hides a finding."""
+
+import random
+import re
+import shlex
+
+import pytest
+
+from lab.cli.main import main
+from tests.helpers.programs import needs_helm, needs_kubectl
+from tests.labtools.commands.charts import (  # noqa: F401
+    CLEAN,
+    MAY_FAIL,
+    NEEDS_TAG,
+    TAKES_FIELDS,
+    chart,
+    folder,
+    pack,
+)
+from tests.labtools.commands.input_folder import K, run, write
+
+pytestmark = [needs_helm, needs_kubectl]
+NOTE = "--exclude is for what is never deployed, or is scanned by another command."
+PASS_VALUES = "Correct that. If values are missing, put only those in FILE, and scan it separately:"
+FIELDS = "{{ with .Values.pod }}{{ toYaml . | nindent 2 }}{{ end }}\n"
+SHOP = chart("in/shop", web=MAY_FAIL) | {"in/shop/values.yaml": "fails: false"}
+INCOMPLETE = chart("in/shop", web=NEEDS_TAG)
+LOST = {f"in/prod/{K}": "resources: [lost.yaml]"}
+
+
+def extend_chart(files, line):
+    return files | {"in/shop/Chart.yaml": f"{files['in/shop/Chart.yaml']}{line}\n"}
+
+
+def scan_separately(*arguments, excluded):
+    commands = [f"lab scan --helm in/shop {words}".rstrip() + " -f FILE" for words in arguments]
+    return [PASS_VALUES, *commands, f"Then add to this scan: --exclude /in/shop/{excluded}"]
+
+
+REMEDIES = {
+    "chart": (INCOMPLETE, scan_separately("", excluded="Chart.yaml")),
+    "umbrella": (INCOMPLETE | chart("in/shop/charts/db", db=NEEDS_TAG), scan_separately("", excluded="Chart.yaml")),
+    "chart that fails with all values": (
+        INCOMPLETE | {f"in/{name}.yaml": "tag: ''" for name in ("shop/values-a", "shop/ci/b", "values-c")},
+        scan_separately("", "-f in/shop/values-a.yaml", "-f in/values-c.yaml", excluded="Chart.yaml"),
+    ),
+    "values": (SHOP | {"in/shop/a.yaml": "fails: true"}, scan_separately("-f in/shop/a.yaml", excluded="a.yaml")),
+    "broken values": (
+        SHOP | {"in/shop/values-a.yaml": "fails: ["},
+        scan_separately("-f in/shop/values-a.yaml", excluded="values-a.yaml"),
+    ),
+    "values that fail as the defaults do": (
+        INCOMPLETE | {"in/shop/values-dev.yaml": "tag: a", "in/shop/values-a.yaml": "size: 1"},
+        scan_separately("-f in/shop/values-a.yaml", excluded="values-a.yaml"),
+    ),
+    "dependency": (
+        extend_chart(SHOP, "dependencies: [{name: db, version: 1.0.0, repository: 'https://charts.test'}]"),
+        ["Add --download.", "If you never deploy it, add --exclude /in/shop/Chart.yaml"],
+    ),
+    "old chart": (
+        extend_chart(SHOP, "kubeVersion: '<1.36.0'"),
+        [
+            "Name your version of Kubernetes with --cluster-version.",
+            "If you never deploy it, add --exclude /in/shop/Chart.yaml",
+        ],
+    ),
+    "build": (
+        LOST,
+        [
+            "Correct that.",
+            "Or add --templates, which scans its files unrendered, and excuses every failed rendering.",
+            f"If you never deploy it, add --exclude /in/prod/{K}",
+        ],
+    ),
+    "remote base": (
+        {f"in/prod/{K}": "resources: [https://git.example/a]"},
+        ["Add --download.", f"If you never deploy it, add --exclude /in/prod/{K}"],
+    ),
+}
+
+
+def list_remedies(output):
+    """Return the lines below the first unscanned part."""
+    _, *lines = output.partition("Not scanned, which fails the scan:\n")[2].splitlines()
+    return [line.strip() for line in lines]
+
+
+@pytest.mark.parametrize(("files", "remedies"), REMEDIES.values(), ids=REMEDIES)
+def test_a_failed_rendering_ends_with_its_remedies(files, remedies):
+    write({"in/fine.yaml": CLEAN, **files})
+
+    code, output = run("scan in --render")
+
+    assert (code, list_remedies(output)) == (3, [*remedies, NOTE])
+    assert run(f"scan in --render --exclude {remedies[-1].split()[-1]}")[0] == 0
+    assert run("scan in --render --templates")[0] == 0
+
+
+@pytest.mark.parametrize("other", ["chart", "values", "remote base"])
+def test_templates_is_not_offered_if_it_would_excuse_more_than_failed_builds(other):
+    files, _ = REMEDIES[other]
+    write(files | {f"in/test/{K}": "resources: [lost.yaml]"})
+
+    code, output = run("scan in --render")
+
+    assert (code, "kustomization in/test: " in output, "--templates" in output) == (3, True, False)
+
+
+def test_a_separate_command_repeats_what_decides_its_answer():
+    write(INCOMPLETE | {"a.yaml": "tag: ''", "b.yaml": "size: 1"})
+
+    _, output = run("scan in -f a.yaml -f b.yaml -n shop --cluster-version 1.35")
+
+    assert "lab scan --helm in/shop -f a.yaml -f b.yaml -f FILE -n shop --cluster-version 1.35\n" in output
+
+
+def test_values_for_another_chart_do_not_fail_a_chart_that_its_own_values_complete():
+    write(INCOMPLETE | chart("in/blog", web=MAY_FAIL) | {"in/shop/values-a.yaml": "tag: a", "a.yaml": "fails: false"})
+    assert run("scan in -f a.yaml")[0] == 0
+
+
+def test_helm_with_other_values_does_not_excuse_the_values_files_of_a_failed_chart():
+    write(INCOMPLETE | {"in/shop/values-a.yaml": "size: 1", "tag.yaml": "tag: a"})
+
+    code, output = run("scan in --render --helm in/shop -f tag.yaml")
+
+    assert (code, "values file in/shop/values-a.yaml: " in output) == (3, True)
+
+
+def test_a_guess_that_fails_is_named_with_its_chart_and_helms_error():
+    write(SHOP | {"in/values-a.yaml": "fails: true"})
+
+    code, output = run("scan in --render")
+
+    assert (code, ": refused." in output) == (0, True)
+    assert output.endswith("\n    Use: lab scan --helm in/shop -f in/values-a.yaml -f FILE\n")
+
+
+def test_no_pattern_is_offered_that_excludes_another_chart_too(monkeypatch):
+    write(INCOMPLETE | chart("in/blog", web=CLEAN) | {"elsewhere/notes": ""})
+    monkeypatch.chdir("elsewhere")
+
+    code, output = run("scan ../in/shop ../in/blog --render")
+
+    assert (code, "--exclude /" in output, "from a directory above" in output) == (3, False, True)
+
+
+def test_a_packaged_chart_gets_its_own_command_and_another_archive_is_to_be_unpacked():
+    write({"fine.yaml": CLEAN})
+    pack("backup.tgz", {"backup/web.yaml": CLEAN})
+    pack("shop.tgz", chart("shop", web=CLEAN))
+
+    code, output = run("scan . --render")
+
+    assert "1 archive (backup.tgz): the lab does not unpack archives. Unpack each" in output
+    assert "Helm chart shop.tgz: packaged charts are not rendered automatically." in output
+    assert (code, list_remedies(output)[1:3]) == (
+        3,
+        ["lab scan --helm shop.tgz", "Then add to this scan: --exclude /shop.tgz"],
+    )
+
+
+def test_several_files_get_a_true_reason_in_the_plural():
+    write({"fine.yaml": CLEAN, "a.lock": "testcontainers: a", "b.lock": "testcontainers: b"})
+
+    text = " ".join(run("scan .")[1].split())
+
+    assert "2 files (a.lock and 1 more): they mention pods, but are not YAML or JSON." in text
+
+
+def test_why_keeps_the_namespace_in_its_command_and_does_not_blame_it():
+    write(INCOMPLETE)
+
+    code, output = run("why in/shop --render -n shop")
+
+    assert "Use: lab why in/shop -f FILE -n shop\n" in output
+    assert (code, output.endswith("in/shop: no pod to explain\n")) == (2, True)
+
+
+def test_a_document_is_followed_by_the_remedy_on_standard_error(capsys):
+    write(chart("a [b]", web=CLEAN))
+
+    assert main(["scan", ".", "-o", "sarif"]) == 3
+
+    exclusion = capsys.readouterr().err.splitlines()[-2].partition(", add ")[2]
+    assert main(["scan", ".", *shlex.split(exclusion)]) == 0
+
+
+BLOCK = "pod: {resources: {}}\n"
+REQUESTS = "pod: {resources: {requests: {cpu: 2}}}\n"
+"""Merged with an empty block, these hide it."""
+TAG = "tag: a\n"
+
+
+def write_layered(name, values, spread):
+    """The defaults render, but each environment needs a shared file."""
+    template = TAKES_FIELDS + '{{ if .Values.public }}{{ $_ := required "no tag" .Values.tag }}{{ end }}'
+    environments = {f"in/{name}/values-{key}.yaml": f"public: true\n{text}" for key, text in spread(values).items()}
+    write(chart(f"in/{name}", web=template) | environments | {f"in/{name}/values-common.yaml": TAG})
+    return TAG
+
+
+def write_tag_in_dev(name, values, spread):
+    """The other environments get the tag from ``--set``."""
+    write_tag_at_deploy(name, values, spread)
+    write({f"in/{name}/values-dev.yaml": TAG + REQUESTS})
+    return TAG
+
+
+def write_tag_at_deploy(name, values, spread):
+    environments = {f"in/{name}/values-{key}.yaml": text for key, text in spread(values).items()}
+    write(chart(f"in/{name}", web=NEEDS_TAG + FIELDS) | environments)
+    return TAG
+
+
+def write_values_beside(name, values, spread):
+    environments = {f"in/{name}/values-{key}.yaml": text for key, text in spread(values).items()}
+    write(chart(f"in/{name}/chart", web=NEEDS_TAG + FIELDS) | environments)
+    return TAG
+
+
+def write_values_elsewhere(name, values, spread):
+    write(chart(f"in/{name}", web=NEEDS_TAG + FIELDS))
+    return TAG + values
+
+
+def write_package(name, values, spread):
+    pack(f"in/{name}.tgz", chart(name, web=TAKES_FIELDS) | {f"{name}/values.yaml": values})
+    return ""
+
+
+def write_overlay(name, values, spread):
+    """Its ``.env`` is not in Git."""
+    value = "{}" if values == BLOCK else "{requests: {cpu: 2}}"
+    patch = f"{{target: {{kind: Pod}}, patch: '- {{op: add, path: /spec/resources, value: {value}}}'}}"
+    overlay = f"resources: [../base]\nsecretGenerator: [{{name: db, envs: [.env]}}]\npatches: [{patch}]"
+    base = {f"in/{name}/base/web.yaml": CLEAN, f"in/{name}/base/{K}": "resources: [web.yaml]"}
+    write(base | {f"in/{name}/prod/{K}": overlay})
+    return ""
+
+
+WRITERS = (
+    write_layered, write_tag_in_dev, write_tag_at_deploy, write_values_beside, write_values_elsewhere, write_package,
+    write_overlay,
+)  # fmt: skip
+
+
+def generate(seed):
+    """Write applications that do not render as they are, one of them with the block, and their missing values."""
+    rng = random.Random(seed)
+
+    def spread(values):
+        return dict(zip(("eu", "us"), rng.sample([values, REQUESTS], 2), strict=True))
+
+    write({"in/fine.yaml": CLEAN})
+    others = [(writer, REQUESTS) for writer in rng.choices(WRITERS, k=rng.randrange(3))]
+    applications = [(WRITERS[seed % len(WRITERS)], BLOCK), *others]
+    rng.shuffle(applications)
+    for number, (writer, values) in enumerate(applications):
+        write({f"missing/app{number}.yaml": writer(f"app{number}", values, spread)})
+
+
+def list_commands(scan, output):
+    """Return the separate commands with their missing values, and the scan with all flags that are offered for it."""
+    commands = []
+    for command in re.findall(r"lab (scan --helm .*)", output):
+        [name] = set(re.findall(r"app\d", command))
+        commands.append(command.replace("FILE", f"missing/{name}.yaml"))
+    flags = re.findall(r"(?:Then add to this scan:|Or add|Add) (--[^,\n]*[^,.\n])", output)
+    return [*commands, " ".join([scan, *flags])]
+
+
+@pytest.mark.matrix
+@pytest.mark.parametrize("seed", range(2 * len(WRITERS)))
+def test_one_of_the_printed_commands_reports_a_planted_block(seed):
+    generate(seed)
+    scan = "scan in --render"
+    code, output = run(scan)
+
+    *separate, repeated = [run(command) for command in list_commands(scan, output)]
+
+    codes = [code for code, _ in (*separate, repeated)]
+    assert code in (1, 3)
+    assert (codes.count(1), codes.count(2)) == (1, 0)
+    # Only a failed build can be left, which the next scan offers to excuse.
+    assert not re.search(r"^  (Helm chart|values file) ", repeated[1], re.MULTILINE)
