@@ -1,6 +1,6 @@
 """Find out who can have caused an UNKNOWN verdict or a failed stage, from the typed records of its attempt."""
 
-from collections.abc import Sequence
+from collections.abc import Container, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import cached_property
@@ -8,7 +8,7 @@ from typing import Any
 
 from lab.claims.judge import PAUSES, PROBLEM, VALID_STEPS, Judged
 from lab.core.blame import Blame
-from lab.core.model import DoubtKind, Judgement, ParseError, Raw
+from lab.core.model import DoubtKind, Judgement, ParseError, Raw, Verdict
 from lab.core.reads import Read
 from lab.parsers.starvation import Waits
 from lab.stages.common.contract import Stage
@@ -32,8 +32,15 @@ class Inquiry:
     stage: Stage[Any]
     raw: Raw
     judged: Judged
+    ended: Container[str]
+    """The claims whose doubt about a stand-in today's files have ended."""
 
-    def blame_verdict(self, judgement: Judgement) -> Blame:
+    def blame_verdict(self, judgement: Judgement) -> Blame | None:
+        """Return the cause of a verdict if it is UNKNOWN."""
+        if judgement.verdict is not Verdict.UNKNOWN:
+            return None
+        if judgement.claim in self.ended:
+            return Blame.ENDED_DOUBT
         if doubt := judgement.withheld_by:
             return _BY_DOUBT.get(doubt.kind) or self._blame_gap(judgement.reads)
         return judgement.blame or self._blame_gap(judgement.reads)
