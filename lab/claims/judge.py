@@ -13,6 +13,7 @@ from lab.claims.stand_ins.doubts import StandIns
 from lab.claims.stand_ins.stored import read_stand_ins
 from lab.claims.stand_ins.written import Written
 from lab.core.model import GATED_COMPONENTS, PRIMARY_COMPONENTS, Cell, Judgement, LabError, Missing
+from lab.core.reads import SAMPLES, Read
 from lab.core.version import Version
 from lab.kubernetes.node_facts import UNKNOWN_GATES, parse_feature_gates, parse_kubelet_version, require_gate
 from lab.rules import qos
@@ -48,6 +49,8 @@ class Judged:
     """None if there is no view or no claim."""
     decided_effects: frozenset[str] = frozenset()
     """The claims whose effect shows a value that a stand-in decides."""
+    decided_usage: frozenset[str] = frozenset()
+    """The pods whose sampled usage a stand-in decides, such as those whose program the lab has replaced."""
 
 
 def judge(
@@ -80,6 +83,7 @@ def judge(
     of_stage = [claim for claim in claims if claim.stage == stage.name]
     stand_ins = read_stand_ins(stage, raw, observation, find_written()) if of_stage and view is not None else None
     all_stand_ins = [stand_ins, *plan_edited(stand_ins)] if stand_ins else []
+    usage = [Read(owner="pod", name=SAMPLES, item="working_set")] if stage.has_samples(observation) else []
     evidence = Evidence(
         stage=stage,
         cell=cell,
@@ -104,6 +108,7 @@ def judge(
             for candidate in all_stand_ins
             if view and candidate.find_doubts(language.list_effect_reads(claim, cell, view))
         ),
+        decided_usage=frozenset(value.pod for candidate in all_stand_ins for value in candidate.find_doubts(usage)),
     )
 
 

@@ -63,6 +63,7 @@ class Reading(Attempt):
     blame: Blame | None = None
     """Who can have caused the ``problem``."""
     decided_effects: frozenset[str] = frozenset()
+    decided_usage: frozenset[str] = frozenset()
     pooled: tuple[Reading, ...] = field(default=(), compare=False, repr=False)
     tallies: Mapping[str, Tally] = field(default=frozendict(), compare=False, repr=False)
     """By claim. Only the result of :func:`lab.results.pool.pool` has these, and the ``pooled`` attempts."""
@@ -136,6 +137,7 @@ def read(attempt: Attempt, claims: history.ClaimFile, experiment: Experiment | N
     return Reading(
         **stored,
         decided_effects=judged.decided_effects,
+        decided_usage=judged.decided_usage,
         observation=judged.observation,
         view=judged.view,
         problem=judged.problem,

@@ -31,9 +31,10 @@ def update_charts(folder: Path, analysis: Analysis, warn: Callable[[str], None])
         comparison = analysis.group.tables[stage]
         attempts = [[attempt.place, attempt.started] for attempt in comparison.attempts]
         marks = [OUTDATED_NOTE] if comparison.is_outdated else []
-        if select_sampled(analysis, stage):
+        if sampled := select_sampled(analysis, stage):
             # The claims choose among many pods.
             marks += sorted(list_claimed(analysis, stage).intersection(analysis.labels))
+            marks += [f"stand-in {pod}" for attempt in sampled for pod in sorted(attempt.decided_usage)]
         digest = sha256_json([attempts, list(analysis.labels.items()), *marks])
         # As for summary.md, a new release alone must not change a file that users have committed.
         results = f"results {digest[:16]} -->"

@@ -15,6 +15,7 @@ from matplotlib.backends.backend_agg import FigureCanvasAgg
 from matplotlib.figure import Figure
 from matplotlib.patches import Rectangle
 
+from lab.claims.language import STAND_IN
 from lab.core.markdown import strip_markup
 from lab.core.texts import printable
 from lab.report.analysis import OUTDATED_NOTE, Analysis
@@ -109,6 +110,8 @@ def _draw_samples(figure: Figure, attempts: Sequence[Reading], analysis: Analysi
     assert stage.sampling is not None
     columns = [(f"Kubernetes {name_exactly(attempt.cell)}", attempt.observation) for attempt in attempts]
     labels = {name: printable(text) for name, text in analysis.labels.items()}
+    for pod in {pod for attempt in attempts for pod in attempt.decided_usage}:
+        labels[pod] = labels.get(pod, pod) + STAND_IN
     figure.set_figwidth(width / 72)
     return width / 72, stage.sampling.draw(figure, columns, labels, list_claimed(analysis, stage.name))
 

@@ -6,6 +6,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from lab.claims.judge import judge
+from lab.claims.language import Claim
 from lab.core.blame import Blame
 from lab.core.formatting import MIB
 from lab.core.model import Verdict
@@ -14,6 +16,7 @@ from lab.parsers.starvation import Waits
 from lab.workload_stages.steps.samples.export import iter_rows
 from lab.workload_stages.steps.samples.parser import SampleReader
 from lab.workload_stages.steps.stage import STAGE
+from tests.helpers.captures import cell_of
 from tests.helpers.load import starve
 from tests.helpers.raw import decide, read_raw
 from tests.helpers.samples import format_samples, sample_cgroup
@@ -157,3 +160,14 @@ def test_samples_do_not_change_a_comparison_of_whole_containers():
         return dict(STAGE.view(STAGE.parse(raw))["steps"]["loop"]["pods"]["batch"]["containers"]["app"].items())
 
     assert view_app(add_samples()) == view_app(RAW)
+
+
+def test_the_pods_whose_usage_a_stand_in_decides_are_known_without_a_claim_about_them():
+    claims = [Claim(id="c", stage="steps", title="T", when="True", predict="True", falsify="False", line=1)]
+    real_image = {"admission-002.json": RAW["admission-002.json"].replace(r"image\":\"x", r"image\":\"nginx")}
+
+    def find_decided(raw):
+        return judge(STAGE, cell_of("v1.37.1"), raw, claims).decided_usage
+
+    assert find_decided(add_samples() | real_image) == {"batch"}
+    assert find_decided(add_samples()) == find_decided(RAW | real_image) == set()
