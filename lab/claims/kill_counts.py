@@ -25,8 +25,8 @@ def _counts(node: ast.AST, *, asks_for_any: bool) -> bool:
         case ast.Attribute(attr=name) | ast.Subscript(slice=ast.Constant(value=name)) if name == OOM_KILLS:
             return not asks_for_any
         case ast.Compare(left=left, comparators=[right]):
-            sides = [side if isinstance(side, ast.Constant) else _PLACEHOLDER for side in (left, right)]
-            asks_for_any = ast.unparse(ast.Compare(sides[0], node.ops, sides[1:])) in _TESTS_FOR_ANY
+            first, second = (side if isinstance(side, ast.Constant) else _PLACEHOLDER for side in (left, right))
+            asks_for_any = ast.unparse(ast.Compare(first, node.ops, [second])) in _TESTS_FOR_ANY
         case ast.UnaryOp(op=ast.Not()) | ast.Call(func=ast.Name(id="any" | "all")) | ast.comprehension():
             asks_for_any = True
         case ast.BoolOp() | ast.BinOp(op=ast.Add()) | ast.List() | ast.ListComp() | ast.GeneratorExp():

@@ -86,14 +86,18 @@ def _iter_logged_needs(
 ) -> Iterator[StandIn]:
     """Quote the last line in which a failing container has missed a host, and the same for the API server."""
     names = dict.fromkeys(item.container for item in seen.indications if item.container) or pod.containers
-    log = [(name, line) for name in names for line in pod.containers[name].tail or ()]
-    lookups = [(name, line) for name, line in log if host_names.FAILED_LOOKUP.search(line)]
-    for name, line in [item for item in lookups if not _names_running_pod(item[1], workload, others)][-1:]:
-        yield StandIn(f"container {name} could not find a host: {_quote(line)}", _ADD_HOST, "hosts")
-    # A program that prints its variables has not called the API server.
-    calls = [item for item in log if host_names.API_SERVER.search(item[1])]
-    for name, line in [item for item in calls if not host_names.API_VARIABLE.search(item[1])][-1:]:
-        yield StandIn(f"container {name} could not reach the API server: {_quote(line)}", _KEEP_A_CLUSTER, "api-access")
+    newest_first = [(name, line) for name in names for line in reversed(pod.containers[name].tail or ())]
+    log = list(dict.fromkeys(newest_first))
+    for name, line in log:
+        if host_names.FAILED_LOOKUP.search(line) and not _names_running_pod(line, workload, others):
+            yield StandIn(f"container {name} could not find a host: {_quote(line)}", _ADD_HOST, "hosts")
+            break
+    for name, line in log:
+        # A program that prints its variables has not called the API server.
+        if host_names.API_SERVER.search(line) and not host_names.API_VARIABLE.search(line):
+            cause = f"container {name} could not reach the API server: {_quote(line)}"
+            yield StandIn(cause, _KEEP_A_CLUSTER, "api-access")
+            break
 
 
 def _quote(line: str) -> str:
@@ -104,13 +108,12 @@ def _quote(line: str) -> str:
 def _names_running_pod(line: str, workload: Workload, others: Sequence[Workload]) -> bool:
     """Return whether a failed lookup is of a pod that the lab runs. In a cluster, it fails too until that is ready."""
     for server in others:
-        for service in server.get_context(SERVICE):
-            if _selects(service, server):
-                namespace = server.namespace or get_namespace(service) or "default"
-                is_local = _may_share_namespace(server.namespace, workload.namespace)
-                members = host_names.find_service_hosts(line, service.name, namespace, is_local=is_local)
-                if not {"", f"{server.name}-0"}.isdisjoint(members):
-                    return True
+        is_local = _may_share_namespace(server.namespace, workload.namespace)
+        for service in [service for service in server.get_context(SERVICE) if service.name in line]:
+            namespace = server.namespace or get_namespace(service) or "default"
+            members = host_names.find_service_hosts(line, service.name, namespace, is_local=is_local)
+            if not {"", f"{server.name}-0"}.isdisjoint(members) and _selects(service, server):
+                return True
     return False
 
 
