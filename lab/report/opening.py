@@ -53,7 +53,8 @@ def find_first_headline(analysis: Analysis) -> Answer:
     for claim in analysis.claims:
         if headline := analysis.write_headline(claim):
             return Answer(headline, claim)
-    return Answer("" if analysis.claims else analysis.title())
+    labels = ", ".join(cell.label for cell in analysis.group.cells)
+    return Answer("" if analysis.claims else f"Measurements on {labels}")
 
 
 def _choose_for_article(analysis: Analysis) -> Answer:
@@ -77,13 +78,12 @@ def _shorten(answer: Answer, ending: str = "") -> Answer:
 
 
 def _list_current_kinds(analysis: Analysis) -> list[Analysis]:
-    """Return the user's results for today's files, or else the reference's, by kind of node. The table's come first."""
+    """Return the results for today's files by kind of node, the table's first. The reference answers for no user."""
     groups = []
-    for group in (analysis.group, *analysis.others):
+    for group in analysis.groups_of_owner:
         tables = {stage: table for stage, table in group.tables.items() if not table.changes}
         if tables:
             groups.append(replace(group, tables=tables))
-    groups = [group for group in groups if not group.is_reference] or groups
     return [
         replace(analysis, group=group, others=[other for other in groups if other is not group]) for group in groups
     ]
@@ -91,8 +91,6 @@ def _list_current_kinds(analysis: Analysis) -> list[Analysis]:
 
 def _name_source(kind: Analysis, shown: Analysis) -> str:
     """Return the end of a sentence about other results than those in the table, such as ``, on local nodes``."""
-    if kind.group.is_reference and not shown.group.is_reference:
-        return ", in the reference"
     if kind.group.facts == shown.group.facts:
         return ""
     return f", on {replace(kind, others=[shown.group, *shown.others]).kind}"

@@ -12,7 +12,7 @@ from lab.experiment.loading import read_experiment
 from lab.report.analysis import build_analyses
 from lab.report.ending import tables as terminal
 from lab.report.ending.result_line import describe_result
-from lab.report.opening import format_opening, format_title
+from lab.report.opening import find_answer, format_opening, format_title
 from lab.report.summary import remarks
 from lab.results.reading import read_all
 from lab.results.store import Store
@@ -174,7 +174,7 @@ def test_the_build_time_opens_with_the_measured_factor_although_it_missed_the_pr
     (analysis,) = build_analyses(group_attempts(read_all(attempts, claims), experiment), claims.claims, experiment)
 
     assert "1 missed its prediction" in analysis.count()
-    assert " 4.7 times as long" in analysis.title()
+    assert " 4.7 times as long" in find_answer(analysis).text
 
 
 def test_a_headline_has_no_value_that_is_falsified_or_was_not_measured(readings):

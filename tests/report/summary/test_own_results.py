@@ -118,3 +118,14 @@ def test_a_reference_outside_its_folder_is_named_too(clone, capfd):
 
     assert "`lab judge` lists the reference" in text
     assert "--results" not in text
+
+
+def test_the_reference_does_not_answer_for_outdated_results(clone, capfd):
+    measure("v1.34.12")
+    cases = Path("manifests/cases.toml")
+    cases.write_text(cases.read_text().replace(', "plr-burstable"] }', "] }", 1))
+
+    text = summarize(capfd)
+
+    assert text.startswith("# clone\n\n**3 claims: 0 held, none falsified, 3 unknown")
+    assert "of the CPU" not in text
