@@ -157,7 +157,7 @@ def test_another_missed_prediction_has_its_value_but_no_headline(readings):
         ("quota", "refuses a pod", "admits a pod"),
         ("cpu", "% of the CPU", "as much CPU"),
         ("eviction", "usage minus request is largest", "usage minus request is largest"),
-        ("eviction-priority", "lowest priority", "lowest priority"),
+        ("eviction-priority", "above its memory request first", "above its memory request first"),
     ],
 )
 def test_a_run_of_one_stage_concludes_with_its_main_finding(readings, stage, affected, fixed):
