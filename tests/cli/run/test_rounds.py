@@ -38,6 +38,7 @@ from lab.results.store import Store
 from lab.runner import attempt, dask_workers, keeping, monitor
 from tests.cli.replayed_clone import SIGNAL_WAIT_S, Clone
 from tests.e2e.replayed_droplets import find_reference
+from tests.helpers.blank_pictures import skip_drawing
 from tests.helpers.raw import read_raw
 
 CASES = """
@@ -120,7 +121,8 @@ def race(experiment, tmp_path, monkeypatch, capfd):
     monkeypatch.setitem(stages.by_name.loaded, "steps", replace(stages.by_name["steps"], collect=race.collect))
     monkeypatch.setattr(monitor, "watch", lambda stage, context, confinement: nullcontext())
     previous = signal.signal(signal.SIGINT, signal.default_int_handler)
-    yield race
+    with skip_drawing():
+        yield race
     signal.signal(signal.SIGINT, previous)
 
 
