@@ -22,7 +22,7 @@ _FIELDS = re.compile(r"\.Values\.([\w.]+)")
 _PATTERN = re.compile(r'"pattern"\s*:\s*"([^"]+)"')
 _SECRET_KIND = re.compile(r"""kind["']?:?\s*["']?Secret\b""")
 _QUOTED_WORD = re.compile(r""""[^"\s]+"|'[^'\s]+'""")
-_ONLY_WORD = re.compile(r"(?:^|[:=])[ \t]*(\S*[^\s:])[ \t]*$", re.MULTILINE)
+_ONLY_WORD = re.compile(r"(?:^|: |=)[ \t]*(\S*[^\s:])[ \t]*$", re.MULTILINE)
 _PLAIN_WORD = r"[A-Za-z][a-z]*(?:[A-Z.'-][a-z]+)*"
 _SENTENCE = re.compile(rf"(?<![\w%=])(?:{_PLAIN_WORD}[.,]? ){{2,}}{_PLAIN_WORD}(?![\w=])")
 """Three words or more, such as ``Set storage.class to a class``."""

@@ -29,6 +29,9 @@ _REMEDIES = {
     Gap.NOT_RENDERED: "Add --render.",
     Gap.REMOTE_BASE: "Add --download.",
     Gap.REMOTE_DEPENDENCY: "Add --download.",
+}
+_SEPARATE_SCANS = {
+    Gap.BUILD_FAILED: "Correct that. If it only needs flags, scan it separately:",
     Gap.OTHER_FORMAT: "Scan it separately, with -f for your values:",
     Gap.CHART_FAILED: _PASS_VALUES,
     Gap.VALUES_FAILED: _PASS_VALUES,
@@ -85,10 +88,7 @@ class _Advisor:
             yield f"To render it, {INSTALL_KUBECTL if lacks_kubectl else INSTALL_HELM}"
             return
         commands = self._list_commands(part)
-        if part.gap is not Gap.BUILD_FAILED:
-            yield _REMEDIES[part.gap]
-        else:
-            yield "Correct that. If it only needs flags, scan it separately:" if commands else "Correct that."
+        yield _SEPARATE_SCANS[part.gap] if commands else _REMEDIES.get(part.gap, "Correct that.")
         yield from (f"  {command}" for command in commands)
         if self.offers_templates:
             yield "Or add --templates, which scans its files unrendered, and excuses every failed rendering."
@@ -97,11 +97,14 @@ class _Advisor:
         if exclusions.is_ambiguous(path):
             yield "To exclude only this, run the scan from a directory above all of its arguments."
         else:
-            opening = "Then add to this scan:" if commands else "If you never deploy it, add"
-            yield f"{opening} {exclusions.format_flag(path)}"
+            condition = "scan it separately" if commands else "never deploy it"
+            yield f"If you {condition}, add {exclusions.format_flag(path)}"
 
     def _list_commands(self, part: Unjudged) -> list[str]:
         """Return the commands that scan all that the exclusion of a part leaves out, such as a chart's values files."""
+        if any(chart.failure and chart.folder == part.file for chart in self.reader.charts.inputs):
+            # No values help if the download of a dependency has failed.
+            return []
         if part.gap is Gap.CHART_FAILED:
             failed = self.account.select(Gap.VALUES_FAILED)
             others = [entry for entry in failed if entry.noun == VALUES_FILE and entry.chart == part.file]

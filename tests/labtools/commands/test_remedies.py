@@ -34,7 +34,7 @@ def extend_chart(files, line):
 
 def scan_separately(*arguments, excluded):
     commands = [f"lab scan --helm in/shop {words}".rstrip() + " -f FILE" for words in arguments]
-    return [PASS_VALUES, *commands, f"Then add to this scan: --exclude /in/shop/{excluded}"]
+    return [PASS_VALUES, *commands, f"If you scan it separately, add --exclude /in/shop/{excluded}"]
 
 
 REMEDIES = {
@@ -106,6 +106,15 @@ def test_templates_is_not_offered_if_it_would_excuse_more_than_failed_builds(oth
     assert (code, "kustomization in/test: " in output, "--templates" in output) == (3, True, False)
 
 
+def test_a_failed_download_gets_no_separate_command():
+    write(extend_chart(SHOP, "dependencies: [{name: db, version: 1.0.0, repository: 'http://127.0.0.1:9'}]"))
+
+    code, output = run("scan in --download")
+
+    remedies = ["Correct that.", "If you never deploy it, add --exclude /in/shop/Chart.yaml", NOTE]
+    assert (code, list_remedies(output)) == (3, remedies)
+
+
 def test_a_separate_command_repeats_what_decides_its_answer():
     write(INCOMPLETE | {"a.yaml": "tag: ''", "b.yaml": "size: 1"})
 
@@ -156,7 +165,7 @@ def test_a_packaged_chart_gets_its_own_command_and_another_archive_is_to_be_unpa
     assert "Helm chart shop.tgz: packaged charts are not rendered automatically." in output
     assert (code, list_remedies(output)[1:3]) == (
         3,
-        ["lab scan --helm shop.tgz", "Then add to this scan: --exclude /shop.tgz"],
+        ["lab scan --helm shop.tgz", "If you scan it separately, add --exclude /shop.tgz"],
     )
 
 
@@ -266,7 +275,7 @@ def list_commands(scan, output):
     for command in re.findall(r"lab (scan --helm .*)", output):
         [name] = set(re.findall(r"app\d", command))
         commands.append(command.replace("FILE", f"missing/{name}.yaml"))
-    flags = re.findall(r"(?:Then add to this scan:|Or add|Add) (--[^,\n]*[^,.\n])", output)
+    flags = re.findall(r"(?:If you scan it separately, add|Or add|Add) (--[^,\n]*[^,.\n])", output)
     return [*commands, " ".join([scan, *flags])]
 
 

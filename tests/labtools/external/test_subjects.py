@@ -116,6 +116,11 @@ def test_advice_does_not_show_a_password_from_a_template(template, password):
     assert password.split()[-1] not in error
 
 
+def test_advice_keeps_its_link():
+    advice = "Read https://example.com/docs/storage"
+    assert render(a=HELPER % advice, b='{{ include "db.secret" . | fail }}').endswith(advice)
+
+
 def test_a_value_stays_hidden_although_a_template_has_it_as_a_sentence():
     check = '{{ if eq .Values.password "open the sesame" }}{{ fail .Values.password }}{{ end }}'
     assert "sesame" not in render("password: open the sesame", a=SECRET, b=check)

@@ -110,4 +110,4 @@ def test_a_scan_downloads_locked_and_unlocked_dependencies(chart_repository):
     code, output = run("scan clone --download")
     assert code == 1
     assert "2 of 2 pod specs" in " ".join(output.split())
-    assert output.splitlines()[-1].startswith("  Helm chart clone/gone: ")
+    assert "fails the scan:\n  Helm chart clone/gone: " in output
