@@ -127,16 +127,18 @@ def test_add_says_what_became_of_every_attempt(clone, capfd):
 
 
 @pytest.mark.exhaustive
-def test_add_says_what_it_replaces_and_what_no_table_shows(clone, capfd):
-    measure("v1.36.5", started=BEFORE_THE_RELEASE)
+@pytest.mark.parametrize("inputs", [{}, {"collect_version": 0}], ids=["same release", "other release"])
+def test_add_says_what_it_replaces_and_what_no_table_shows(clone, capfd, inputs):
+    measure("v1.36.5", started=BEFORE_THE_RELEASE, inputs=inputs)
     measure("v1.37.1")
     measure("v1.36.5", results="other")
-    measure("v1.37.1", results="other", started=BEFORE_THE_RELEASE)
+    measure("v1.37.1", results="other", started=BEFORE_THE_RELEASE, inputs=inputs)
 
     output = lab(capfd, "summary", "--add", "other")
 
-    assert "1 attempt of yours replaced by a newer one" in output
-    assert "1 added attempt older than yours or with other flags, and in no table" in output
+    assert ("1 attempt of yours replaced by a newer one" in output) == bool(inputs)
+    assert ("1 added attempt with other inputs or nodes than yours, and in no table" in output) == bool(inputs)
+    assert ("held in 2 of 2" in (clone / "results/summary.md").read_text()) != bool(inputs)
 
 
 @pytest.mark.exhaustive
