@@ -6,6 +6,7 @@ from lab.report.analysis import Analysis
 from lab.report.changes.shared_cores import format_commands
 from lab.report.summary.method import list_chosen_thresholds
 from lab.report.tables.pivot import build_grids
+from lab.results.reading import Reading
 
 
 def advise_on_threshold(analysis: Analysis) -> list[str]:
@@ -17,7 +18,7 @@ def advise_on_threshold(analysis: Analysis) -> list[str]:
 
 def advise_on_times(analysis: Analysis, location: Sequence[str]) -> list[str]:
     """Return the commands for the stages whose tables compare times. ``location`` selects the experiment."""
-    attempts = []
+    attempts: list[Reading] = []
     for stage, table in analysis.group.tables.items():
         if any(grid.compares_times for grids in build_grids(analysis, stage).values() for grid in grids):
             attempts += table.attempts

@@ -83,7 +83,7 @@ def test_newer_results_of_an_edited_pod_from_another_node_do_not_open_the_summar
 
     assert main(["summary", "--add", str(tmp_path / "colleague")]) == EXIT_OK
     assert "differ in engine (none / kvm), class manifest/emp-burstable" in read_words(capfd)
-    assert "1 falsified" in (experiment.folder / "results/summary.md").read_text().splitlines()[0]
+    assert "1 falsified" in (experiment.folder / "results/summary.md").read_text().splitlines()[2]
 
 
 def test_results_of_an_edited_pod_do_not_take_the_summary_from_the_reference(experiment, node, tmp_path):
