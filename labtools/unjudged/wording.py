@@ -185,7 +185,7 @@ _ARCHIVES = {
         remedy="pass the rendered manifests:",
         command=f"helm template ARCHIVE {_PIPE}",
     ),
-    ARCHIVE: Words("the lab does not unpack archives", remedy="unpack each, and pass its folder."),
+    ARCHIVE: Words("archives must be unpacked first", remedy="pass each folder:", command="{program} FOLDER {flags}"),
 }
 _POD_WORDS = {
     Gap.OTHER_FORMAT: WORDS[Gap.OTHER_FORMAT]._replace(

@@ -134,7 +134,7 @@ UNEVALUATED = {
     ".terraform": ({".terraform/web.yaml": pod()}, "LAB .terraform"),
     "scalar.yaml": ({"scalar.yaml": "containers = [app]"}, PIPE),
     "lib/main.tf": ({"lib/Chart.yaml": "type: library", "lib/main.tf": "containers = []"}, PIPE),
-    "chart.tgz": ({"chart.tgz": ""}, PIPE),
+    "chart.tgz": ({"chart.tgz": ""}, "LAB FOLDER"),
     "typo.yaml": ({"typo.yaml": pod().replace("containers", "containres")}, "lab check typo.yaml"),
 }
 
@@ -213,7 +213,7 @@ def test_long_lists_are_grouped():
 
     for subcommand in ("scan", "why"):
         code, output = run(f"{subcommand} .")
-        assert (code, "40 files" in output.splitlines()[-1]) == (2, True)
+        assert (code, "40 files" in output.rpartition("Not evaluated")[2]) == (2, True)
         assert len(output.splitlines()) < 35
         assert all(f"39{suffix}" in run(f"{subcommand} . --details")[1] for suffix in (".yaml", ".j2"))
 

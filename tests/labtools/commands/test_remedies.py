@@ -161,7 +161,7 @@ def test_a_packaged_chart_gets_its_own_command_and_another_archive_is_to_be_unpa
 
     code, output = run("scan . --render")
 
-    assert "1 archive (backup.tgz): the lab does not unpack archives. Unpack each" in output
+    assert "1 archive (backup.tgz): archives must be unpacked first.\n    Use: lab scan FOLDER\n" in output
     assert "Helm chart shop.tgz: packaged charts are not rendered automatically." in output
     assert (code, list_remedies(output)[1:3]) == (
         3,
