@@ -18,7 +18,6 @@ from labtools.unjudged.wording import get_words
 
 
 def build_document(verdict: CheckVerdict) -> JSON:
-    """Return the document."""
     entries = []
     for comparison in verdict.comparisons:
         entries += [describe_entry(entry, comparison.before, comparison.now) for entry in comparison.entries]
@@ -46,7 +45,6 @@ def describe_subject(subject: Subject) -> JSON:
 
 
 def describe_entry(entry: ChangeEntry, before: Cell | None, now: Cell) -> JSON:
-    """Return an entry of the list of changes."""
     return {
         "from": before.label if before else None,
         "to": now.label,

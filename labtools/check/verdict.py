@@ -85,7 +85,6 @@ class CheckVerdict:
 
     @property
     def judged(self) -> list[PartResult]:
-        """The objects and pods that have a verdict."""
         return [result for result in self.results if result.gap is None]
 
     @property
@@ -96,7 +95,6 @@ class CheckVerdict:
 
     @property
     def exit_code(self) -> int:
-        """That of `lab check`."""
         return self.fault_code or (EXIT_FALSIFIED if self.list_failures() else EXIT_OK)
 
     def group_gaps(self) -> dict[Gap, list[Unjudged]]:
@@ -133,7 +131,6 @@ class CheckVerdict:
         return failures
 
     def measure_coverage(self) -> Coverage:
-        """Count the objects."""
         objects = [result for result in self.results if result.is_object]
         judged = [result for result in objects if result.gap is None]
         compared = sum(len(result.answers) == len(self.versions) for result in judged)

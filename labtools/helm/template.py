@@ -42,7 +42,6 @@ class TemplateCall:
 def run_templates(
     calls: Sequence[TemplateCall], *, access: Access = Access.NOTHING, may_blame_helm: bool = True
 ) -> list[ToolResult]:
-    """Return what helm prints for each call."""
     with ExitStack() as stack:
         locate = functools.cache(functools.partial(_locate, stack))
         try:

@@ -144,7 +144,6 @@ class PodFinder:
             self.account.add(replace(_describe_object(item, gap), command=command))
 
     def add_field(self, item: Item, line: int | None, message: str) -> None:
-        """Record an unknown field."""
         entry = _describe_object(item, Gap.FIELD)
         command = f"lab check {quote_argument(item.file) if os.path.isfile(item.file) else '-'}"
         self.account.add(replace(entry, line=line, title=f"{entry.title}: {message}", command=command))
@@ -206,7 +205,6 @@ class PodFinder:
         self.account.add(entry)
 
     def is_chart_template(self, source: Source) -> bool:
-        """Return whether a file is a template that Helm has yet to render."""
         return not source.unit.is_rendered and self.charts.is_template(source.file)
 
     def stream(self) -> Iterator[Workload]:

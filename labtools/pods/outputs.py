@@ -73,15 +73,12 @@ class RenderedInput:
         reader.kustomizations.replace_roots((), {file: unit.root for file, unit in self._by_output.items()})
 
     def has_chart(self, real_path: str) -> bool:
-        """Return whether the chart in a directory has output."""
         return real_path in self._by_chart
 
     def find_origin(self, file: str) -> RenderedUnit | None:
-        """Return the unit whose output is attributed to a file."""
         return self._by_output.get(file)
 
     def find_chart_unit(self, path: str) -> RenderedUnit | None:
-        """Return the rendered chart that a file is a part of."""
         for parent in Path(os.path.abspath(path)).parents:
             unit = self._by_chart.get(os.path.realpath(parent))
             if unit and self._reader.known_charts.is_part(path, unit.root):

@@ -167,7 +167,6 @@ class Scan:
             self.report.account.add(entry)
 
     def add_cluster(self, cluster: ClusterReader) -> None:
-        """Scan the pods and workloads of a cluster."""
         # The cluster's version and policy do not apply to manifests.
         self._pods.resolve()
         self.report.live = True

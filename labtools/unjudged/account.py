@@ -61,11 +61,9 @@ class InputAccount:
         self.entries = {entry: None for entry in self.entries if not is_settled(entry)}
 
     def select(self, *gaps: Gap) -> list[Unjudged]:
-        """Return the entries with one of some gaps."""
         return [entry for entry in self.entries if entry.gap in gaps]
 
     def list_files(self, gap: Gap) -> list[str]:
-        """Return the distinct files with a gap."""
         return list(dict.fromkeys(entry.file for entry in self.select(gap)))
 
     @property

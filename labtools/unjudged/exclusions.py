@@ -34,7 +34,6 @@ class Exclusions:
         return is_excluded
 
     def matches(self, path: str, *, is_directory: bool = False) -> bool:
-        """Return whether a path is excluded."""
         if self._spec is None or path == "-":
             return False
         results = []
@@ -48,7 +47,6 @@ class Exclusions:
         return is_excluded
 
     def list_unused(self) -> list[str]:
-        """Return the patterns that have decided nothing."""
         return [pattern for index, pattern in enumerate(self.patterns) if index not in self._used]
 
     def format_flag(self, path: str) -> str:

@@ -21,7 +21,6 @@ from labtools.unjudged.unevaluated import (
 
 
 def show_unevaluated(entries: Iterable[Unjudged], *, details: bool = False) -> None:
-    """Print the entries by reason, with their commands."""
     terminal = console.output()
     # In a pipe, an entry stays on one line for grep.
     width = terminal.width if terminal.is_terminal else sys.maxsize

@@ -23,13 +23,11 @@ def format_entry(entry: Unjudged) -> str:
 
 
 def format_advice(entry: Unjudged) -> str:
-    """Return the reason and the command."""
     reason = get_words(entry).reason
     return printable(f"{reason}: {entry.command}" if entry.command else reason)
 
 
 def describe_unevaluated(entry: Unjudged) -> JSON:
-    """Return an entry for a JSON document."""
     fields = {name: getattr(entry, name) for name in ("file", "line", "title", "namespace", "command")}
     return {"reason": format_advice(entry), **fields, "error": printable(entry.error) or None}
 
