@@ -31,7 +31,7 @@ def build_observed(pod: ObservedPod) -> PodTree:
     volumes = {}
     for name, sizes in pod.volumes.items():
         size_mib = sizes["size_mib"].value
-        volumes[f"{VOLUME_PREFIX}{name}"] = None if size_mib is None else format_amount(size_mib, "MiB")
+        volumes[f"{VOLUME_PREFIX}{name}"] = None if size_mib is None else format_amount(float(size_mib), "MiB")
     parent = None
     if pod.slice is not None:
         _, _, suffix = pod.slice.rpartition("kubepods")
