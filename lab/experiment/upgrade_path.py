@@ -19,7 +19,7 @@ def add_upgrade_steps(experiment: Experiment, path: Sequence[str]) -> Experiment
     """
     originals = [name for name in experiment.pods if not experiment.cases[name].static]
     cases = dict(experiment.cases)
-    copied = {}
+    copied: dict[str, str] = {}
     steps: list[dict[str, Any]] = [{"name": "start", "apply": list(experiment.pods)}]
     for number, (old, new) in enumerate(itertools.pairwise(path), start=1):
         order = ("apiserver", "kubelet") if _is_upgrade(old, new) else ("kubelet", "apiserver")
