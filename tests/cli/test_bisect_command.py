@@ -50,14 +50,16 @@ def test_a_verdict_that_rests_on_a_stand_in_stops_the_search(bisect, capfd, monk
 
 
 @pytest.mark.exhaustive
-def test_the_newest_stored_attempt_decides(bisect, node, capfd):
+def test_a_stored_counterexample_decides_although_a_newer_attempt_holds(bisect, node, capfd):
     assert main(bisect) == EXIT_OK
     del node.texts_by_version["v1.37.9"]
     assert main(["run", "--versions", "v1.37.9", "--stages", "class"]) == EXIT_OK
     for flags in ([], ["--quick"]):
         capfd.readouterr()
         assert main([*bisect, *flags]) == EXIT_OK
-        assert json.loads(capfd.readouterr().out)["change"]["after"] == "v1.37.9"
+        out, err = capfd.readouterr()
+        assert json.loads(out)["change"]["after"] == "v1.37.10"
+        assert "v1.37.9: FALSIFIED in 1 of 2" in err
     assert node.count_nodes() == 5
 
 

@@ -99,7 +99,7 @@ def test_the_check_notices_the_edit(measured):
 
 
 def test_a_replaced_attempt_is_compared_with_the_own_verdict_of_its_successor(measured):
-    measure(VERSION, "class", started="2026-12-31T00:00:00.000+00:00", run_id="earlier")
+    measure(VERSION, "class", started="2026-12-31T00:00:00.000+00:00", run_id="earlier", inputs={"collect_version": 0})
     apply([CLASS_EDIT])
     lab(measured, "summary")
     summary = Path("results/summary.md").read_text()
