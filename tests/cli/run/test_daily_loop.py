@@ -78,8 +78,7 @@ class Model:
 
     def find_current(self):
         """Return the pairs of a version and a stage that need no measurement."""
-        fitting = {attempt.pair: attempt for attempt in self.attempts if self.fits(attempt)}
-        return {pair for pair, attempt in fitting.items() if self.is_complete(attempt)}
+        return {attempt.pair for attempt in self.attempts if self.fits(attempt) and self.is_complete(attempt)}
 
     def predict_table(self, stage):
         """Return the attempts that the summary shows for a stage, or None if it must refuse."""
@@ -97,13 +96,18 @@ class Model:
     def list_shown(self):
         return [attempt for stage in STAGES for attempt in self.predict_table(stage)]
 
+    def list_counted(self):
+        """Return every attempt that has the inputs of its table."""
+        tables = {(attempt.pair, attempt.inputs) for attempt in self.list_shown()}
+        return [attempt for attempt in self.attempts if (attempt.pair, attempt.inputs) in tables]
+
     def is_settled(self):
         """Whether the summary opens, and has a current result of every stage on each measured version."""
         if self.is_refused():
             return False
         if len(self.list_shown()) < len(STAGES) * len({attempt.version for attempt in self.attempts}):
             return False
-        return all(self.fits(attempt) and self.is_complete(attempt) for attempt in self.list_shown())
+        return all(self.fits(attempt) and attempt.pair in self.find_current() for attempt in self.list_shown())
 
 
 def read_files(folder):
@@ -264,7 +268,7 @@ class DailyLoop:
                 shown.add((strip_distro(version), stage, run))
         reference = {json.loads(path.read_text())["run"] for path in self.results.glob("_reference/*/*/*/stamp.json")}
         user_rows = {(version, stage, run) for version, stage, run in shown if run not in reference}
-        assert user_rows == {(*attempt.pair, attempt.run) for attempt in self.model.list_shown()}, self.printed
+        assert user_rows == {(*attempt.pair, attempt.run) for attempt in self.model.list_counted()}, self.printed
 
     def paste(self, commands):
         for command in commands:
