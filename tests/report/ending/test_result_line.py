@@ -33,6 +33,7 @@ def describe(version, stage, given, *, problem="", warning=""):
         judgements=judgements, stamp=Stamp(inputs=by_name[stage].hash_inputs(EXPERIMENT)), decided_effects=(),
     )  # fmt: skip
     reading.is_complete = Reading.is_complete.fget(reading)
+    reading.configure_mock(members=[reading], tallies={})
     return describe_result(reading, given, EXPERIMENT)
 
 
