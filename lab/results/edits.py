@@ -8,6 +8,7 @@ from lab.experiment.model import Experiment
 from lab.manifest.read import MANIFEST_SUFFIXES
 from lab.results.identity.compare import RUN_INPUTS, name_inputs
 from lab.results.store import Attempt
+from lab.stages.common.admissions import placement
 
 SOURCE_FILES = "source_files"
 """The key in ``Attempt.extra`` that holds the checksum of each file in ``manifests/``; absent before lab 0.16."""
@@ -42,11 +43,15 @@ def _list_sources(name: str, experiment: Experiment) -> list[str]:
     """Return the files that can affect an input such as ``manifest/web``, relative to ``manifests/``."""
     key = name.removeprefix("manifest/")
     case = experiment.cases.get(key)
+    manifests = [file for file in experiment.source_files if file.endswith(MANIFEST_SUFFIXES)]
+    dry_runs = [f"../{experiment.get_settings('dry-run').manifest}"] if experiment.dry_runs else []
     if key == "[stages.dry-run]":
-        return [f"../{experiment.get_settings('dry-run').manifest}"]
+        return dry_runs or [CASES]
+    if name in (placement.STAMP_KEY, placement.PLACES_KEY):
+        return [*manifests, *dry_runs, *({CASES} & experiment.source_files.keys())]
     if case is None:
         return [CASES]
     if case.objects:
-        return [file for file in experiment.source_files if file.endswith(MANIFEST_SUFFIXES)]
+        return manifests
     files = [os.path.relpath(case.location[0], experiment.folder / "manifests") if case.location else case.template]
     return [*files, CASES] if CASES in experiment.source_files and not experiment.is_built_in(key) else files

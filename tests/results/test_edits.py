@@ -16,6 +16,7 @@ from lab.experiment.loading import read_experiment
 from lab.experiment.upgrade_path import add_upgrade_steps
 from lab.kubernetes.upstream.program import ensure_executable, start_program
 from lab.preparation.hook import UserPods
+from lab.results.edits import name_edits
 from lab.results.identity.stored import compare_with_today, identify, list_changes
 from lab.results.reading import read
 from lab.results.store import ARCHIVES, FROZEN_REVISION, REVISION, SOURCES, Store
@@ -69,7 +70,8 @@ def test_moving_a_pod_away_from_a_policy_is_an_edit(make_lab, tmp_path, default,
     attempt = measure_today(make_lab(cases), by_name["class"])
     write_pod(tmp_path / "manifests/app.json", namespace=moved)
 
-    assert list_changes(attempt, make_lab(cases).experiment) == ("placement",)
+    assert list_changes(attempt, make_lab(cases).experiment) == ("namespace of each manifest",)
+    assert "app.json" in name_edits(["namespace of each manifest"], [attempt], make_lab(cases).experiment)
 
 
 @pytest.mark.parametrize(("extra", "is_edit"), [({}, False), ({ARCHIVES: {}}, True)], ids=["0.21", "today"])
@@ -78,13 +80,13 @@ def test_only_an_earlier_release_may_lack_the_namespaces_of_its_dry_runs(make_la
     write_pod(tmp_path / "dry-runs.json", namespace="batch")
     lab = make_lab(DRY_RUNS)
     inputs = dict(lab.compute_stamp(by_name["dry-run"], NEW, Options()).inputs)
-    del inputs["placement"]
+    del inputs["namespace of each manifest"]
     extra = {SOURCES: lab.experiment.source_digest, REVISION: FROZEN_REVISION, **extra}
     attempt = measure(lab, stage=by_name["dry-run"], stamp=Stamp(inputs=inputs), extra=extra)
 
     difference = compare_with_today(attempt, identify(attempt, lab.experiment), lab.experiment)
 
-    assert (difference.inputs if is_edit else difference.release) == ("placement",)
+    assert (difference.inputs if is_edit else difference.release) == ("namespace of each manifest",)
 
 
 def test_a_run_submits_the_dry_runs_with_which_it_started(make_lab, tmp_path):

@@ -29,11 +29,6 @@ def find_revision(attempt: Attempt) -> int:
     return 2 if SOURCES in attempt.extra else 1
 
 
-def predates_places(attempt: Attempt) -> bool:
-    """Return whether an attempt's release left out of its stamp which pods lie outside the default namespace."""
-    return ARCHIVES not in attempt.extra
-
-
 def find_unstamped_settings(attempt: Attempt) -> JSON:
     """Return the pods that an early attempt of the ``cpu`` stage compared, which only its raw output names."""
     if attempt.stage != "cpu" or _COMPARED_PODS in attempt.stamp.inputs:
@@ -71,11 +66,13 @@ def list_unwritten_keys(attempt: Attempt) -> frozenset[str]:
 
 
 def list_unprovable_keys(attempt: Attempt, experiment: Experiment) -> frozenset[str]:
-    """Return the keys that release 0.22 added to stamps, if an attempt has no hash of ``manifests/`` to judge them by.
+    """Return the keys that release 0.22 added to stamps, if an earlier attempt has no hash to judge them by.
 
-    They are those of the namespaces, and of the templates that only a step names.
+    They are those of the namespaces, and of the templates that only a step names. The hash of ``manifests/`` does not
+    cover the file of the dry runs.
     """
-    if SOURCES in attempt.extra:
+    is_earlier = ARCHIVES not in attempt.extra
+    if not is_earlier or (SOURCES in attempt.extra and attempt.stage != "dry-run"):
         return frozenset()
     steps = experiment.steps if attempt.stage == "steps" else ()
     names = {name for step in steps for name in step.list_cases() if name not in experiment.pods}
