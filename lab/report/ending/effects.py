@@ -10,6 +10,7 @@ from lab.core.formatting import group_pairs, wrap
 from lab.core.markdown import strip_markup
 from lab.core.model import Cell
 from lab.report.analysis import SIGNS, Analysis
+from lab.report.effect_values import list_effects
 from lab.report.ending.news import News
 from lab.report.ending.tables import TextTable
 from lab.report.versions import name_cells, name_exactly
@@ -28,11 +29,13 @@ class _Value(NamedTuple):
     text: str
     good: bool | None
     mark: str
+    percentages: tuple[str, ...] = ()
+    """The value in each attempt that counts, if all of them are percentages."""
 
     def generalize(self) -> _Value:
         """Percentages are sampled, so they agree if both are good, or both are bad. Their run does not matter."""
-        general = self._replace(text="") if is_percentage(self.text) and self.good is not None else self
-        return general._replace(mark="")
+        general = self._replace(text="") if self.percentages and self.good is not None else self
+        return general._replace(mark="", percentages=())
 
 
 def build_effects_tables(analysis: Analysis, news: News) -> list[TextTable]:
@@ -47,8 +50,11 @@ def build_effects_tables(analysis: Analysis, news: News) -> list[TextTable]:
         labels.append(strip_markup(effect.label) + effect.mark)
         attempts = analysis.index_attempts(effect.stage)
         for cell, (text, good) in zip(cells, effect.texts, strict=True):
-            mark = news.mark(analysis, attempts.get(cell.name))
-            values[cell].append(_Value(analysis.word_effect(text, cell, effect.stage), good, mark))
+            result = attempts.get(cell.name)
+            texts = tuple(value.text for value in list_effects(effect.claim, result)) if result else ()
+            percentages = texts if all(map(is_percentage, texts)) else ()
+            wording = analysis.word_effect(text, cell, effect.stage)
+            values[cell].append(_Value(wording, good, news.mark(analysis, result), percentages))
     columns = [_build_column([cell], values) for cell in cells]
     unwrapped = [measure_column(column) for column in (stages, labels, *columns)]
     if len(cells) > MIN_VERSIONS and len(fit_columns(unwrapped, WIDTH)) < len(unwrapped):
@@ -72,6 +78,7 @@ def _build_column(cells: Sequence[Cell], values: dict[Cell, list[_Value]]) -> Co
         header += wrap(line, MIN_LABEL)
     column = ["\n".join(header)]
     for row in zip(*(values[cell] for cell in cells), strict=True):
-        text = join_values(value.text for value in row).replace("% to ", " to ")
+        texts = [text for value in row for text in value.percentages or [value.text]]
+        text = join_values(texts).replace("% to ", " to ")
         column.append(f"{SIGNS[row[0].good]}{text}{max(value.mark for value in row)}")
     return column

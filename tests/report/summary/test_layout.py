@@ -105,15 +105,15 @@ def test_the_five_rows_keep_their_labels(reference, stage, version):
 @pytest.mark.parametrize("versions", [VERSIONS, None], ids=["a column of its own", "a merged column"])
 def test_a_rerun_with_another_value_keeps_the_labels_and_has_both_values_in_the_footnote(reference, versions):
     earlier = pick(reference, "cpu", "v1.37.1")
-    again = replace(earlier, run_id="new", view={**earlier.view, "ratio": 0.953})
-    readings = [again if reading is earlier else reading for reading in reference]
+    new = {"run_id": "new", "started": "2027-01-01T00:00:00+00:00", "path": earlier.path / "raw/.."}
+    readings = [*reference, replace(earlier, view={**earlier.view, "ratio": 0.953}, **new)]
     (analysis,), _ = analyse([reading for reading in readings if not versions or reading.cell.label in versions])
-    news = News(run_id="new", comparable={again.path: earlier})
+    news = News(run_id="new")
 
     ((_, rows),) = build_effects_tables(analysis, news)
 
     assert rows[3][1] == "CPU, relative to a pod without it"
-    assert rows[3][-1] == ("✅ 95.3% *" if versions else "✅ 95.3 to 99.1% *")
+    assert rows[3][-1] == "✅ 95.3 to 102.7% *"
     assert news.list_footnotes(analysis)[1] == "CPU, relative to a pod without it: 95.3% on v1.37.1, was 102.7%."
 
 
