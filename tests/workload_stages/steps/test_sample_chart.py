@@ -43,6 +43,11 @@ def test_a_line_breaks_at_a_restart_and_at_a_gap():
     assert list_levels(series.trace([step], "web", "app", WORKING_SET)) == [1, 1, None, 1, None, 1]
 
 
+def test_a_kill_is_marked_at_the_usage_before_it():
+    line = [(1, 300.0), (2, 550.0), (3, 2.0), (3, math.nan)]
+    assert [series.find_level(line, time_s) for time_s in (0, 2.9, 9)] == [300, 550, 2]
+
+
 def test_the_only_container_of_a_pod_has_the_lower_of_both_limits():
     limits = [("max", "max"), (64 * MIB, "max"), ("max", 32 * MIB), (64 * MIB, 16 * MIB)]
     rounds = {

@@ -164,8 +164,10 @@ def _draw_series(panel: _Panel, series: Series, position: int) -> None:
         panel.plot(axes, usage, color=colour, **USAGE)
         panel.plot(axes, limit, color=colour, **_style_limit(position))
         for event in events:
-            if axes is panel.memory or (event.kind in RESIZES and lines.find_nearest(limit, 0) is not None):
-                panel.plot(axes, [_place_marker(event, usage, limit)], color=colour, **_style_marker(event.kind))
+            if axes is panel.memory or (event.kind in RESIZES and lines.find_level(limit, 0) is not None):
+                panel.plot(
+                    axes, [_place_marker(event, usage, limit)], color=colour, clip_on=False, **_style_marker(event.kind)
+                )
 
 
 def _place_marker(event: Event, usage: Line, limit: Line) -> tuple[float, float]:
@@ -174,10 +176,10 @@ def _place_marker(event: Event, usage: Line, limit: Line) -> tuple[float, float]
     level = None
     if event.kind in RESIZES:
         # The times of the API server's events are rounded down, and the next sample comes up to a second later.
-        level = lines.find_nearest(limit, time_s + 2)
+        level = lines.find_level(limit, time_s + 2)
     elif event.limit in (Limit.CONTAINER, Limit.POD):
-        level = lines.find_nearest(limit, time_s)
-    return time_s, level or lines.find_nearest(usage, time_s) or 0.0
+        level = lines.find_level(limit, time_s)
+    return time_s, level or lines.find_level(usage, time_s) or 0.0
 
 
 def _draw_cache(panel: _Panel, series: Series, colour: str) -> None:

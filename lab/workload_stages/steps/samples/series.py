@@ -107,7 +107,8 @@ def trace_limit(steps: Sequence[StepSamples], series: Series, quantity: Quantity
     return line
 
 
-def find_nearest(line: Line, time_s: float) -> float | None:
-    """Return the value of a line that is closest to a time, or None if the line is empty."""
-    known = [(abs(point_s - time_s), value) for point_s, value in line if not math.isnan(value)]
-    return min(known)[1] if known else None
+def find_level(line: Line, time_s: float) -> float | None:
+    """Return the last value of a line up to a time, or else its first. It is None if the line is empty."""
+    known = [point for point in line if not math.isnan(point[1])]
+    earlier = [point for point in known if point[0] <= time_s] or known[:1]
+    return earlier[-1][1] if earlier else None
