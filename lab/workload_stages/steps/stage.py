@@ -30,8 +30,9 @@ from lab.workload_stages.steps.components import list_restarts
 from lab.workload_stages.steps.observation import StepResults, parse
 from lab.workload_stages.steps.pod_watch import PodWatch, watch_pods
 from lab.workload_stages.steps.report import notes, tables
-from lab.workload_stages.steps.samples import chart as samples_chart
-from lab.workload_stages.steps.samples import export, sampler
+from lab.workload_stages.steps.sample_reports import chart as samples_chart
+from lab.workload_stages.steps.sample_reports import export
+from lab.workload_stages.steps.samples import sampler
 from lab.workload_stages.steps.settling import PodsStuck
 from lab.workload_stages.steps.snapshot import Journal, delete_events, manage_logs, save_snapshot, select_log_scripts
 from lab.workload_stages.steps.upgrade import format_upgrade_table

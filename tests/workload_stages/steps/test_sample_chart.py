@@ -8,10 +8,11 @@ from matplotlib.figure import Figure
 from lab.core.formatting import MIB
 from lab.parsers.pods import parse_lab_pods
 from lab.parsers.starvation import Waits
-from lab.workload_stages.steps.samples import chart, series
+from lab.workload_stages.steps.sample_reports import chart, series
 from lab.workload_stages.steps.samples.parser import SampleReader
 from lab.workload_stages.steps.samples.values import MEMORY_MAX, WORKING_SET
 from lab.workload_stages.steps.stage import STAGE
+from tests.helpers.load import starve
 from tests.helpers.raw import read_raw
 from tests.helpers.samples import format_samples, sample_cgroup
 
@@ -90,3 +91,16 @@ def test_each_version_has_its_own_time_axis_with_named_steps_and_marked_events()
     for step, label in zip(results.steps.values(), first.texts, strict=True):
         assert label.get_text().replace("\n", " ") == step.name or f"{label.get_text()} {step.name}" in caption
     assert (chart.has_samples(results), chart.has_samples(RESULTS)) == (True, False)
+
+
+def test_a_node_that_was_always_starved_gets_an_empty_panel_for_cpu():
+    start_s = RESULTS.steps["loop"].snapshot.time_s
+    uid = parse_lab_pods(RAW["2-pods.json"])["batch"].uid
+    text = format_samples({start_s + second: [sample_cgroup(uid, "app", used_s=1 + second)] for second in range(9)})
+    figure = Figure(figsize=(12, 8))
+
+    chart.draw(figure, [("v1.37.1", STAGE.parse(starve(RAW | {"2-samples.jsonl": text}, start_s)))], {}, set())
+
+    _, cpu = figure.axes
+    assert cpu.get_ylim()[1] == chart.LEAST_CORES
+    assert "left out where the node was starved" in figure.subfigs[-1].texts[0].get_text().replace("\n", " ")

@@ -13,7 +13,7 @@ from lab.core.formatting import MIB
 from lab.core.model import Verdict
 from lab.parsers.pods import parse_lab_pods
 from lab.parsers.starvation import Waits
-from lab.workload_stages.steps.samples.export import iter_rows
+from lab.workload_stages.steps.sample_reports.export import iter_rows
 from lab.workload_stages.steps.samples.parser import SampleReader
 from lab.workload_stages.steps.stage import STAGE
 from tests.helpers.captures import cell_of

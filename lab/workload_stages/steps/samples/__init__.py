@@ -1,1 +1,1 @@
-"""The values over time that ``sample = true`` adds to the steps stage, from the node to their chart."""
+"""Record and parse the values over time that ``sample = true`` adds to the steps stage."""

@@ -123,7 +123,7 @@ class SampleReader:
             working_set=None if current is None or inactive_file is None else Bytes(max(0, current - inactive_file)),
             memory_max=_read_memory_limit(record["memory.max"]),
             cpu_limit=_read_cpu_limit(record["cpu.max"]),
-            rate=earlier and _compute_rate(earlier, record),
+            rate=_compute_rate(earlier, record) if earlier else None,
         )
 
 

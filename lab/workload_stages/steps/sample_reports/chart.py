@@ -1,5 +1,6 @@
 """Draw memory and CPU against time. Each version has its own time axis, because its node may have been busier."""
 
+import math
 import textwrap
 from collections.abc import Sequence, Set
 from dataclasses import dataclass
@@ -12,9 +13,9 @@ from lab.stages.common.values.tables import Columns, Labels
 from lab.workload_stages.pod_history.timeline import Event, Kind, Limit
 from lab.workload_stages.steps.observation import StepResults
 from lab.workload_stages.steps.report import find_origin
-from lab.workload_stages.steps.samples import series as lines
+from lab.workload_stages.steps.sample_reports import series as lines
+from lab.workload_stages.steps.sample_reports.series import Line, Series
 from lab.workload_stages.steps.samples.parser import StepSamples
-from lab.workload_stages.steps.samples.series import Line, Series
 from lab.workload_stages.steps.samples.values import (
     CORES,
     CPU_LIMIT,
@@ -106,7 +107,8 @@ def _draw_versions(figure: Any, columns: Columns, group: Sequence[Series], numbe
         cpu.set(ylabel="CPU (cores)", xlim=period)
         cpu.xaxis.set_major_formatter(lambda seconds, _: f"{format_number(seconds)} s")
     for same_kind, least in ((grid[::2], 1), (grid[1::2], LEAST_CORES)):
-        top = max(least, *(1.08 * axes.dataLim.ymax for axes in same_kind))
+        drawn = [value for axes in same_kind for line in axes.lines for value in line.get_ydata()]
+        top = max([least, *(1.08 * value for value in drawn if not math.isnan(value))])
         for axes in same_kind:
             axes.set_ylim(-0.03 * top, top)
             axes.yaxis.set_major_formatter(lambda value, _: format_number(value))
