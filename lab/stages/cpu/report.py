@@ -218,8 +218,8 @@ def _describe_misses(shares: Shares, labels: Labels) -> Iterator[str]:
         prediction = predict(shares, name)
         if prediction and not prediction.is_near(received := statistics.median(cores)):
             subject = f'the pod "{labels.get(name, name)}"'
-            cores, predicted = (format_number(number, decimals=3) for number in (received, prediction.cores))
-            yield f"{subject} received {cores} cores, which is not near the predicted {predicted}"
+            actual, predicted = (format_number(number, decimals=3) for number in (received, prediction.cores))
+            yield f"{subject} received {actual} cores, which is not near the predicted {predicted}"
 
 
 def _describe_idle(shares: Shares) -> str:
