@@ -107,11 +107,11 @@ def _describe_left_out(result: Reading) -> Iterator[str]:
 
 def describe_shown(results: Sequence[Reading], locate: Locate = locate_in_results) -> list[str]:
     """Say for each version with several attempts which one has the values that a stage's tables and charts show."""
+    repeated = [result for result in results if len(result.members) > 1]
+    by_choice = group_pairs(((result.stage, _explain_choice(result)), f"`{locate(result)}`") for result in repeated)
     return [
-        f"On {name_exactly(result.cell)}, the values of `{result.stage}` are those of `{locate(result)}`, "
-        f"{_explain_choice(result)}."
-        for result in results
-        if len(result.members) > 1
+        f"The values of `{stage}` are those of {join_with_and(folders)}, {'each ' if folders[1:] else ''}{choice}."
+        for (stage, choice), folders in by_choice.items()
     ]
 
 

@@ -18,7 +18,7 @@ from lab.stages.qos_class import choose_tone
 from lab.workload_stages.pod_history.jvm_kills import explain_jvm_kills
 from lab.workload_stages.pod_history.timeline import Event, Kind
 from lab.workload_stages.steps.descriptions import describe_action, describe_conditions
-from lab.workload_stages.steps.observation import PodSnapshot, Snapshot, StepResult, StepResults
+from lab.workload_stages.steps.observation import CommandResult, PodSnapshot, Snapshot, StepResult, StepResults
 from lab.workload_stages.steps.outcomes import describe_outcome
 from lab.workload_stages.steps.refusals import omit_quotations
 from lab.workload_stages.steps.samples.values import UNREPRESENTATIVE_CPU
@@ -234,8 +234,15 @@ def _iter_answer(step: StepResult) -> Iterator[str]:
     if step.answer == "refused" or has_warning:
         yield omit_quotations(step.message) if step.action == "patch" else step.message
     if step.command:
-        yield _describe_output("output", step.command.output, is_cut="stdout" in step.command.cut)
+        if not _is_measurement(step.command):
+            yield _describe_output("output", step.command.output, is_cut="stdout" in step.command.cut)
         yield _describe_output("error output", step.command.error_output, is_cut="stderr" in step.command.cut)
+
+
+def _is_measurement(command: CommandResult) -> bool:
+    """Return whether each line of the output is a number with a name. A table has those that a claim reads."""
+    numbers = [value for value in command.values.view.values() if isinstance(value, int | float)]
+    return len(numbers) == len(command.output.splitlines())
 
 
 def _describe_output(title: str, text: str, *, is_cut: bool) -> str:

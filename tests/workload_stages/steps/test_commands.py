@@ -146,6 +146,14 @@ def test_tables_show_only_the_values_that_a_claim_reads_and_the_export_has_all()
 
 
 @pytest.mark.parametrize(
+    ("stdout", "is_quoted"), [("rss=4\ncache=200", False), ("rss=4\ndone", True), ("HOME=/", True)]
+)
+def test_a_note_quotes_an_output_unless_it_has_only_numbers_with_names(stdout, is_quoted):
+    notes = stage.STAGE.notes(parse_answer(measure(stdout)), {})
+    assert [note.text for note in notes] == ([f"output: {stdout}"] if is_quoted else [])
+
+
+@pytest.mark.parametrize(
     "error", ["Unable to connect to the server: EOF", "Error from server: error dialing backend: No agent available"]
 )
 def test_a_failure_of_the_lab_is_no_result(ctx, error):
