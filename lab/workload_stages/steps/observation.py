@@ -37,7 +37,15 @@ from lab.workload_stages.steps.samples.parser import SAMPLES_FILE, SampleReader,
 from lab.workload_stages.steps.samples.values import NO_SAMPLES, Sampled
 from lab.workload_stages.steps.unseen_pressure import PressTracker
 
-PER_STEP = ("evictions.log", "lifecycle.log", "events.json", CHANGES_FILE, inside.INSIDE_FILE, container_logs.LOGS_FILE)
+PER_STEP = (
+    "evictions.log",
+    "lifecycle.log",
+    "events.json",
+    CHANGES_FILE,
+    inside.INSIDE_FILE,
+    container_logs.LOGS_FILE,
+    SAMPLES_FILE,
+)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

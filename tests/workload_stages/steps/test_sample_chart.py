@@ -102,5 +102,6 @@ def test_a_node_that_was_always_starved_gets_an_empty_panel_for_cpu():
     chart.draw(figure, [("v1.37.1", STAGE.parse(starve(RAW | {"2-samples.jsonl": text}, start_s)))], {}, set())
 
     _, cpu = figure.axes
+    assert [text.get_text() for text in cpu.texts] == ["unknown"]
     assert cpu.get_ylim()[1] == chart.LEAST_CORES
-    assert "left out where the node was starved" in figure.subfigs[-1].texts[0].get_text().replace("\n", " ")
+    assert "unknown where the node was starved" in figure.subfigs[-1].texts[0].get_text().replace("\n", " ")

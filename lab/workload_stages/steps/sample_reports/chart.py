@@ -4,7 +4,7 @@ import math
 import textwrap
 from collections.abc import Sequence, Set
 from dataclasses import dataclass
-from itertools import batched
+from itertools import batched, groupby
 from typing import Any
 
 from lab.core.formatting import format_number
@@ -99,6 +99,7 @@ def _draw_versions(figure: Any, columns: Columns, group: Sequence[Series], numbe
         panel = _Panel(memory=memory, cpu=cpu, origin_s=find_origin(results), steps=steps, events=_list_events(results))
         name_lines = _draw_steps(panel, results, numbered, figure.figure.get_figwidth())
         memory.set_title(version, loc="left", weight="bold", size="medium", pad=8 + 13 * name_lines)
+        _label_starvation(panel, group)
         for position, series in enumerate(group):
             _draw_series(panel, series, position)
         period = (steps[0].start_s - panel.origin_s, steps[-1].end_s - panel.origin_s)
@@ -149,6 +150,21 @@ def _draw_steps(panel: _Panel, results: StepResults, numbered: Set[str], width: 
         for axes in (panel.memory, panel.cpu):
             axes.axvspan(start_s, end_s, color="C7", alpha=0.13 if step.number % 2 else 0.03, lw=0)
     return tallest
+
+
+def _label_starvation(panel: _Panel, group: Sequence[Series]) -> None:
+    """Say why some steps have no CPU usage at all, so that the pods do not look idle."""
+
+    def is_starved(step: StepSamples) -> bool:
+        pods = {pod for pod, _ in step.cgroups} & {series.pod for series in group}
+        return bool(pods) and pods <= step.starvation.keys()
+
+    for is_withheld, consecutive in groupby(panel.steps, is_starved):
+        steps = list(consecutive)
+        if is_withheld:
+            middle_s = (steps[0].start_s + steps[-1].end_s) / 2 - panel.origin_s
+            style = {"ha": "center", "va": "center", "size": "small", "color": "#555555"}
+            panel.cpu.text(middle_s, 0.5, "unknown", transform=panel.cpu.get_xaxis_transform(), **style)
 
 
 def _style_limit(position: int) -> dict[str, Any]:
@@ -253,5 +269,5 @@ def _write_caption(attempts: Sequence[StepResults], numbered: Set[str], omission
     if any(samples.is_user_mode for _, samples in steps):
         sentences.append(f"CPU usage is {UNREPRESENTATIVE_CPU}.")
     if any(samples.starvation for _, samples in steps):
-        sentences.append("CPU usage is left out where the node was starved.")
+        sentences.append("CPU usage is unknown where the node was starved.")
     return " ".join(filter(None, sentences))
