@@ -29,7 +29,7 @@ from lab.report.summary.blocks import (
     TextTable,
 )
 from lab.report.summary.chart_files import list_charted_stages
-from lab.report.summary.charted import has_chart_file
+from lab.report.summary.charted import has_chart_file, select_sampled
 from lab.report.summary.effects import build_effects, split_cells
 from lab.report.summary.method import lay_out_method, lay_out_prediction
 from lab.report.summary.runs import describe_newest_run, describe_reference
@@ -217,11 +217,15 @@ def _lay_out_evidence(analysis: Analysis, answer: Answer, level: int, *, is_firs
         yield from _say(describe_shown(comparison.attempts), "soft")
         yield from _say(describe_stage_method(comparison))
         yield from _say(explain_stage(comparison, analysis.labels))
+        chart = Chart(analysis, name, is_stored=is_first and has_chart_file(analysis, name))
+        charts = [chart] if name in list_charted_stages(analysis) else []
+        # Values over time show the whole course, which the tables then give step by step.
+        is_sampled = bool(select_sampled(analysis, name))
+        yield from charts if is_sampled else []
         yield from _lay_out_grids(grids["main"] + grids["explanation"])
         for caption, line in quote_rankings(comparison):
             yield from (Paragraph(caption, "soft caption"), Code("text", line))
-        if name in list_charted_stages(analysis):
-            yield Chart(analysis, name, is_stored=is_first and has_chart_file(analysis, name))
+        yield from [] if is_sampled else charts
         yield from _list([protect(note) for note in remarks.list_notes(analysis, comparison)], "soft")
         yield from _collapse("Details", _lay_out_grids(grids["details"] + ([pods[name]] if name in pods else [])))
         yield LinkedValues(analysis, name)
