@@ -23,7 +23,7 @@ _STRUCTURE = re.compile(r"(?:\{(?!\})|(?<![.\w])\[(?!\])|map\[).*[\]}]")
 _WORD = re.compile(r"[^\W_]+(?:\.[^\W_]+)*")
 _LANGUAGE = re.compile(r"[A-Z]{0,5}[a-z]*(?:[A-Z][a-z]{2,})*|\d{1,5}s?|v\d+(?:(?:alpha|beta)\d)?")
 _KEYS = re.compile(r"""^(?:[\s-]*(?:[\w./-]+:(?=\s|$)|"[^"]*":|[&!]\S+(?=\s+\S)))+""")
-_TERMS = frozenset({"b64dec", "b64enc", "float64", "int32", "int64", "k8s", "noNs", "utf8", "x509"})
+_TERMS = frozenset({"b64dec", "b64enc", "float64", "int32", "int64", "k8s", "MiB", "noNs", "utf8", "x509"})
 _FIELD = re.compile(r"<\$?\w*\.[\w.]+>:?")
 """How an error of a Go template names a field, such as ``<.Values.s3.key>``."""
 _COMMENT = re.compile(r"(?:^|\s)#+(?:\s.*)?$", re.MULTILINE)

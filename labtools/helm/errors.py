@@ -1,4 +1,4 @@
-"""Say why helm could not render a chart, without the value of a Secret."""
+"""Say why helm could not render a chart, without a value that may be a password."""
 
 import os
 import re
@@ -49,8 +49,6 @@ def explain_error(error: str, call: TemplateCall, values: Sequence[ValuesFile] =
         names.update(map(os.path.basename, part.templates))
         texts += [part.read(name) or "" for name in ("values.yaml", *part.list_read_files())]
         templates += part.templates.values()
-    if parts and not any(map(redaction.mentions_secret, [*texts, *templates])):
-        return redaction.redact(error)
     others = [text for text in templates if not _SECRET_KIND.search(text)]
     texts += [ACTION.sub(_list_literals, text) for text in templates if _SECRET_KIND.search(text)]
     texts += ["\n".join(_list_passwords(text)) for text in others if redaction.mentions_secret(text)]

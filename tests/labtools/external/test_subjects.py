@@ -60,9 +60,8 @@ def assert_only_the_command_shows_the_password(error):
     assert PASSWORD in result.stderr
 
 
-def test_a_reference_to_a_secret_hides_nothing():
-    values = "# The secrets of a registry\nimagePullSecrets: []\nscheme: http"
-    assert render(values, a="{{ fail .Values.scheme }}").endswith(": http")
+def test_a_chart_without_a_secret_has_its_values_hidden_too():
+    assert_only_the_command_shows_the_password(render(a="{{ fail .Values.password }}"))
 
 
 def test_the_message_of_a_template_stays():
