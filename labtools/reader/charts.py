@@ -2,6 +2,7 @@
 
 import functools
 import os
+import re
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
@@ -22,8 +23,8 @@ lazy from labtools.external.programs import ToolFailure, ToolResult
 lazy from labtools.helm.dependencies import ChartDownloader
 lazy from labtools.reader.fits import rate_fits
 
-_TRIAL_FOLDERS = ("ci/", "example", "test")
-"""The values in these directories of a chart only try it out."""
+_TRIAL_VALUES = re.compile(r"ci/|example|test|.*[._-](?:example|sample)\.\w+$")
+"""Values that only try a chart out, such as ``ci/a.yaml`` or ``values.example.yaml``."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -117,7 +118,8 @@ class ChartFinder:
             paths = self._select_values(values_finder.list_files(folder, chart, links))
             found.other_values[folder] = paths
             if deployed_with in overridden:
-                self._add_unused_values(paths, found)
+                for path in filter(self.listing.has, paths):
+                    found.add_gap(path, Gap.VALUES_UNUSED)
                 if is_subchart:
                     continue
             else:
@@ -204,16 +206,8 @@ class ChartFinder:
         """Return the charts that get only the values of ``-f``: those with one of their keys, or else all."""
         if not self.values:
             return []
-        matching = []
-        for folder, chart in charts.items():
-            if any(has_key_of(file.path, chart) for file in self.values):
-                matching.append(folder)
+        matching = [name for name, chart in charts.items() if any(has_key_of(file.path, chart) for file in self.values)]
         return matching or list(charts)
-
-    def _add_unused_values(self, paths: Sequence[str], found: FoundCharts) -> None:
-        for path in paths:
-            if self.listing.has(path):
-                found.add_gap(path, Gap.VALUES_UNUSED)
 
     def _select_values(self, paths: Sequence[str]) -> list[str]:
         """Return the values files that are neither excluded nor passed with ``-f``."""
@@ -232,7 +226,7 @@ class ChartFinder:
             fit = Fit.LIKELY if name.startswith("../") else Fit.CERTAIN
             if fit is Fit.LIKELY and is_template(read_if_possible(path)):
                 continue
-            role = Role.BASE if name.startswith(_TRIAL_FOLDERS) else Role.DEPLOYED
+            role = Role.BASE if _TRIAL_VALUES.match(name) else Role.DEPLOYED
             variants.append(Variant(files=(ValuesFile(format_file_name(path), path),), role=role, fit=fit))
         return variants
 
