@@ -19,17 +19,14 @@ class Charts:
         self.find = functools.cache(find_chart)
         self.is_template = functools.cache(self._is_template)
         self.find_link = functools.cache(lambda folder: find_link(self.open(folder)))
-        self._opened: dict[str, Chart] = {}
+        self._open = functools.cache(functools.partial(Chart.open, link_rule=self.link_rule))
 
     def __reduce__(self) -> tuple[type[Charts], tuple[LinkRule]]:
         """The process of a droplet gets a copy of the input, and a cache cannot be copied."""
         return Charts, (self.link_rule,)
 
     def open(self, chart: str) -> Chart:
-        path = os.path.normpath(chart)
-        if path not in self._opened:
-            self._opened[path] = Chart.open(path, self.link_rule)
-        return self._opened[path]
+        return self._open(os.path.normpath(chart))
 
     def is_part(self, file: str, chart: str) -> bool:
         """Return whether a file is a template, also for ``tpl``, or a subchart, the defaults or the documentation."""

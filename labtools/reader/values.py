@@ -195,9 +195,7 @@ def list_passed_keys(chart: Chart) -> set[str]:
     ``.Values`` as a whole, as in ``with .Values`` or ``index .Values "zone"``, may use every name that it selects.
     """
     keys = _list_dependency_names(chart)
-    for part, _ in chart.walk():
-        if part.is_library:
-            keys |= part.used_keys
+    keys.update(key for part, _ in chart.walk() if part.is_library for key in part.used_keys)
     if chart.declared or chart.dependencies:
         keys.add("global")
     for text in chart.templates.values():

@@ -233,8 +233,7 @@ class OtherValues:
         return printable(f"{note}; for a definite answer: {self._format_scan()}")
 
     def _format_scan(self) -> str:
-        chart = quote_argument(self.defaults.chart.location.file)
-        return f"lab scan --helm {chart} -f VALUES.yaml"
+        return f"lab scan --helm {quote_argument(self.defaults.chart.location.file)} -f VALUES.yaml"
 
 
 def try_all(charts: Sequence[OtherValues]) -> None:
