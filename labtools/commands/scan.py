@@ -148,8 +148,8 @@ def _print_text(report: Report, *, details: bool, has_lists: bool) -> None:
         unseen = set(report.unseen)
         # The remedy of a chart has the commands for its values files.
         charts = {entry.file for entry in unseen if entry.gap is Gap.CHART_FAILED}
-        others = [entry for entry in account.unevaluated if entry not in unseen and entry.chart not in charts]
-        printing.show_summary(account, [*unused, *others], follows_list=bool(report.hits))
+        others = [part for part in (*unused, *account.unevaluated) if part not in unseen and part.chart not in charts]
+        printing.show_summary(account, others, follows_list=bool(report.hits))
 
 
 def _print_remarks(report: Report, output: Format, *, details: bool) -> None:

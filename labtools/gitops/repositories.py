@@ -24,6 +24,7 @@ _REMOTE = re.compile(r'^\[remote [^\]]*\](?:\n(?!\[).*)*?\n\s*url\s*=\s*"?([^"\n
 _NOT_DIRECTORIES = ("chart", "ref", "directories", "files")
 """With these keys and no path, a repository provides a chart, values or the parameters of a generator."""
 _VARIABLE = re.compile(r"\{\{|\$\{")
+_OTHER_SOURCE = re.compile(r"^\$[\w-]+/")
 _ADDRESS = re.compile(r"(?:[\w+]+://)?(?:[^/]*@)?([^:/]+)(?::\d+/|[:/])(.+)")
 
 
@@ -35,6 +36,8 @@ class GitSource(NamedTuple):
     reference: tuple[str, str, str | None] | None = None
     settings: frozenset[str] = frozenset()
     """Its keys that may change the objects, such as ``patches``."""
+    values_files: tuple[str, ...] = ()
+    """Its ``valueFiles``, from the root of their repository."""
 
 
 class Repositories:
@@ -76,6 +79,10 @@ class Repositories:
                     return origin
         return None
 
+    def names(self, file: str) -> bool:
+        """Return whether a source may have a file as its values."""
+        return any(Path(file).resolve().match(name) for source, _ in self._sources for name in source.values_files)
+
     def _list_folders(self, source: GitSource, file: str) -> list[Path]:
         """Return what a path may mean. Without a clone of its source, any directory above the file may be the root."""
         clone = _find_clone(file)
@@ -89,11 +96,8 @@ class Repositories:
     def _is_in_input(self, source: GitSource, file: str) -> bool:
         """Return whether a source that ``file`` names is a directory of the input, in the clone that has the file."""
         clone = _find_clone(file)
-        urls = self._list_urls(source)
-        if clone is None or not urls:
-            return False
-        remotes = set(map(_normalize, _list_remotes(clone)))
-        if not remotes.issuperset(map(_normalize, urls)):
+        urls = set(map(_normalize, self._list_urls(source)))
+        if clone is None or not urls or not urls.issubset(map(_normalize, _list_remotes(clone))):
             return False
         folder = _find_folder(source, clone)
         return os.path.isdir(folder) and any(folder.is_relative_to(root) for root in self._roots)
@@ -119,7 +123,11 @@ def _list_sources(obj: Object) -> Iterator[GitSource]:
         if "repoURL" in node and ("path" in node or node.keys().isdisjoint(_NOT_DIRECTORIES)):
             has_repository = True
             settings = shared | neutral_keys.find_in_source(node)
-            yield GitSource(str(node.get("path", ".")), str(node["repoURL"]), None, settings)
+            path = str(node.get("path", "."))
+            names = get_mapping(node, "helm").get("valueFiles")
+            files = [_OTHER_SOURCE.sub("/", str(name)) for name in names] if isinstance(names, list) else []
+            patterns = tuple(os.path.normpath(os.path.join("/", path, file)).lstrip("/") or "*" for file in files)
+            yield GitSource(path, str(node["repoURL"]), None, settings, patterns)
         elif "path" in node and "sourceRef" in node:
             settings = neutral_keys.find_others(node, neutral_keys.FLUX_KUSTOMIZATION)
             yield GitSource(str(node["path"]), "", _read_reference(node, obj), settings)

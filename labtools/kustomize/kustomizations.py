@@ -3,6 +3,7 @@
 Nothing is built here: wherever a build could change an answer, the answer names the command that builds it.
 """
 
+import functools
 import os
 import re
 import shlex
@@ -84,9 +85,7 @@ class Kustomization:
     def _add_generators(self) -> None:
         charts = list_mappings(self._value, "helmCharts")
         charts += list_mappings(self._value, "helmChartInflationGenerator")
-        for chart in charts:
-            if "valuesFile" in chart:
-                self.parts.add(self._resolve(chart["valuesFile"]))
+        self.parts.update(self._resolve(chart["valuesFile"]) for chart in charts if "valuesFile" in chart)
         generators = self._expand_list("generators")
         if charts or any(obj.get("kind") == "HelmChartInflationGenerator" for obj in generators):
             self.flags.add("--enable-helm")
@@ -106,10 +105,7 @@ class Kustomization:
         return resolved
 
     def _expand_list(self, key: str) -> list[Object]:
-        objects = []
-        for source in _get_list(self._value, key):
-            objects += self._expand(source)
-        return objects
+        return [obj for source in _get_list(self._value, key) for obj in self._expand(source)]
 
     def _expand(self, source: object) -> list[Object]:
         """Return the objects of a file name or of inline YAML. An unreadable one may change anything."""
@@ -126,11 +122,11 @@ class Kustomizations:
     """The kustomizations among the files of an input. ``incomplete`` has the roots with resources outside of it."""
 
     def __init__(self, files: Iterable[str] = (), link_rule: LinkRule | None = None) -> None:
-        self._link_rule = link_rule or LinkRule()
-        self._resolve = self._link_rule.find_real_path
-        self._loaded: dict[str, Kustomization | None] = {}
+        link_rule = link_rule or LinkRule()
+        self._resolve = link_rule.find_real_path
+        self._load = functools.cache(functools.partial(_read_kustomization, link_rule=link_rule))
         self._owners: dict[str, str | None] = {}
-        self._parts: dict[str, dict[str, str]] = {}
+        self._list_parts = functools.cache(self._collect_parts)
         self._inclusions: dict[object, dict[Inclusion, None]] = defaultdict(dict)
         self._roots: dict[str, dict[str, None]] = defaultdict(dict)
         self._flags: dict[str, set[str]] = defaultdict(set)
@@ -141,9 +137,7 @@ class Kustomizations:
         loaded = self._load_listed(files)
         self._listed = list(loaded)
         self._files = set(map(identify_file, files)) if loaded else set()
-        included: set[str] = set()
-        for entry in loaded.values():
-            included.update(entry.resources, entry.components)
+        included = {path for entry in loaded.values() for path in (*entry.resources, *entry.components)}
         for folder in loaded:
             if self._resolve(folder) not in included:
                 self._add_root(folder)
@@ -151,11 +145,6 @@ class Kustomizations:
         for folder in loaded:
             if self._resolve(folder) not in self._roots:
                 self._add_root(folder)
-
-    def _load(self, folder: str) -> Kustomization | None:
-        if folder not in self._loaded:
-            self._loaded[folder] = _read_kustomization(folder, self._link_rule)
-        return self._loaded[folder]
 
     def _load_listed(self, files: Iterable[str]) -> dict[str, Kustomization]:
         loaded = {}
@@ -215,6 +204,12 @@ class Kustomizations:
         """Return whether a root cannot be built without flags, which ``--render`` does not pass."""
         return bool(self._flags[root])
 
+    def needs_build(self, folder: str) -> bool:
+        """Return whether a patch, a generator or a file outside the input may decide the resources of its pods."""
+        roots = self.list_roots(folder)
+        is_patched = any(inclusion.patches for root in roots for _, inclusion in self._visit_root(root))
+        return is_patched or any(root in self.incomplete for root in roots)
+
     def is_component(self, folder: str) -> bool:
         """Return whether a directory has a Component, which cannot be built alone."""
         entry = self._load(self._resolve(folder))
@@ -234,14 +229,11 @@ class Kustomizations:
             self._owners[file] = folder if folder is None or os.path.isabs(file) else os.path.relpath(folder)
         return self._owners[file]
 
-    def _list_parts(self, folder: str) -> dict[str, str]:
-        if folder not in self._parts:
-            parent = os.path.dirname(folder)
-            entry = self._load(self._resolve(folder))
-            inherited = {} if parent == folder else self._list_parts(parent)
-            local_parts = dict.fromkeys(entry.parts, folder) if entry else {}
-            self._parts[folder] = inherited | local_parts
-        return self._parts[folder]
+    def _collect_parts(self, folder: str) -> dict[str, str]:
+        parent = os.path.dirname(folder)
+        entry = self._load(self._resolve(folder))
+        inherited = {} if parent == folder else self._list_parts(parent)
+        return inherited | dict.fromkeys(entry.parts if entry else (), folder)
 
     def _add_root(self, root: str) -> None:
         self.roots.append(root)
@@ -308,10 +300,7 @@ def _extend_inclusion(outer: Inclusion, members: Iterable[Kustomization]) -> Inc
 
 
 def find_file_name(folder: str) -> str | None:
-    for name in NAMES:
-        if os.path.isfile(os.path.join(folder, name)):
-            return name
-    return None
+    return next((name for name in NAMES if os.path.isfile(os.path.join(folder, name))), None)
 
 
 def _read_kustomization(folder: str, link_rule: LinkRule) -> Kustomization | None:
@@ -329,15 +318,12 @@ def _read_kustomization(folder: str, link_rule: LinkRule) -> Kustomization | Non
 def _is_deciding(patch: Any) -> bool:
     """Return whether a strategic merge patch or a JSON patch operation may change resources or containers."""
     if isinstance(patch, dict) and "op" in patch:
-        paths = [str(patch[key]) for key in ("path", "from") if key in patch]
-        return any(_is_deciding_path(path.split("/")) for path in paths)
+        return any(_is_deciding_path(str(patch[key]).split("/")) for key in ("path", "from") if key in patch)
     return any(node.keys() & (_DECIDING | _CONTAINERS) for node in walk_mappings(patch))
 
 
 def _is_deciding_path(steps: list[str]) -> bool:
-    if _DECIDING.intersection(steps) or _CONTAINERS.intersection(steps[-2:]):
-        return True
-    return steps[-1] in _PARENTS
+    return bool(_DECIDING.intersection(steps) or _CONTAINERS.intersection(steps[-2:])) or steps[-1] in _PARENTS
 
 
 def _find_replaced(replacements: Iterable[Object]) -> Iterator[PatchTarget]:

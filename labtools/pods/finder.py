@@ -74,6 +74,8 @@ class PodFinder:
         self._sources: list[tuple[Item, list[GitSource]]] = []
         self._kustomizations = reader.kustomizations
         self._broken_templates: set[tuple[str, Gap]] = set()
+        self._fragments: dict[str, bool] = {}
+        """The files with a document that has no kind, and whether one of those has an empty ``resources``."""
         self._count = 0
         self._reached: set[str] = set()
         self._has_pod_without_namespace = False
@@ -110,8 +112,8 @@ class PodFinder:
         for unit in self.rendering.units:
             self.scopes.add_unit(unit.root, unit.workload_files, is_chart=unit.chart is not None)
             yield from chain.from_iterable(unit.outputs.values())
-            command = f"{self.account.program} {quote_argument(unit.root)} -f FILE {shlex.join(self.account.flags)}"
-            for entry in unit.chart.list_gaps(command.rstrip()) if unit.chart else ():
+            command = self.account.format_chart_command(unit.root, ["FILE"])
+            for entry in unit.chart.list_gaps(command) if unit.chart else ():
                 if self.has_template(unit.root, entry.file):
                     self.account.add(entry)
 
@@ -155,6 +157,11 @@ class PodFinder:
     def find_unapplied(self, file: str, kind: str | None, name: str) -> str | None:
         """Return a kustomization or a source that may add requests to an object of a file, and was not applied."""
         return self._kustomizations.find_unapplied(file, kind, name) or self._repositories.find_customizer(file)
+
+    def list_unplaced_values(self) -> list[str]:
+        """Return the possible values outside any chart that have an empty block, or that an Application names."""
+        files = [file for file, has_block in self._fragments.items() if has_block or self._repositories.names(file)]
+        return [os.path.normpath(file) for file in files if self.charts.find(os.path.dirname(file)) is None]
 
     def skip_text(self, text: str, source: Source) -> bool:
         """Record text that is not parsed, if it may create pods. Return whether it may be a template."""
@@ -260,6 +267,8 @@ class PodFinder:
             if fragments.mentions_pods(obj):
                 self.account.add(Unjudged(Gap.TEST, item.file))
             return []
+        elif kind is None and not source.unit.is_rendered:
+            self._fragments[item.file] = self._fragments.get(item.file) or _has_empty_block(obj)
         is_context = self.scopes.add(item, kind)
         if kind == "Pod" and _is_stored_pod(matches):
             # An API server has validated it, and a cluster has many.
@@ -350,11 +359,14 @@ def _is_stored_pod(matches: Sequence[Workload]) -> bool:
     return len(matches) == 1 and matches[0].is_stored and "containers" in matches[0].spec
 
 
+def _has_empty_block(value: object) -> bool:
+    blocks = (node.get("resources") for node in fragments.walk_mappings(value))
+    return any(isinstance(block, dict) and not any(block.values()) for block in blocks)
+
+
 def _may_change_pod(text: str) -> bool:
     return any(kind in text for kind in NAMESPACED_KINDS)
 
 
 def _is_plain_manifest(text: str) -> bool:
-    if "apiVersion" not in text:
-        return False
-    return all(isinstance(item, Item) and "kind" in item.value for item in read(text, ""))
+    return "apiVersion" in text and all(isinstance(item, Item) and "kind" in item.value for item in read(text, ""))

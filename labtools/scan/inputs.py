@@ -163,7 +163,8 @@ class Scan:
         self._named_paths.update(map(os.path.realpath, [chart, *(entry.path for entry in values)]))
         self._finder.scopes.origins.add_named(file)
         self.add_source(Source.from_file(named.manifests, file))
-        for entry in named.output.list_gaps(self.report.account.format_chart_command(chart, ["VALUES.yaml"])):
+        command = self.report.account.format_chart_command(chart, ["VALUES.yaml"], is_named=True)
+        for entry in named.output.list_gaps(command):
             self.report.account.add(entry)
 
     def add_cluster(self, cluster: ClusterReader) -> None:
@@ -216,7 +217,7 @@ class Scan:
             return False
         if entry.gap is Gap.SCOPE:
             return entry.subject is not None and entry.subject.kind == "LimitRange"
-        if entry.noun == CHART or entry.is_deployed:
+        if entry.noun == CHART or entry.is_deployed or entry.gap is Gap.VALUES_UNUSED:
             return os.path.realpath(entry.file) not in self._named_paths
         return True
 

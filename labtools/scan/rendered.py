@@ -8,7 +8,7 @@ from pathlib import Path
 from labtools.helm.charts import name_in_chart
 from labtools.pods.finder import PodFinder
 from labtools.reader.chart_files import list_unpacked_charts
-from labtools.reader.values import ValuesFinder
+from labtools.reader.values import ValuesFinder, has_key_of
 from labtools.scan import carryover, markers
 from labtools.scan.answer import Report
 from labtools.scan.diagnosis import TEMPLATE, ScanDiagnosis, adjust_to_cluster
@@ -59,6 +59,10 @@ class RenderedFindings:
         report = self._report
         values_finder = ValuesFinder(self._finder.charts)
         by_chart = dict(self._finder.reader.charts.other_values)
+        unplaced = self._finder.list_unplaced_values()
+        for chart in self._finder.reader.charts.inputs:
+            fitting = [file for file in unplaced if chart.variants and has_key_of(file, chart.chart)]
+            by_chart[chart.folder] = list({*by_chart.get(chart.folder, ()), *fitting})
         for named in self._named.values():
             unpacked = {} if named.has_values else list_unpacked_charts(named.name, named.output.chart)
             by_chart |= {folder: values_finder.list_files(folder, chart) for folder, chart in unpacked.items()}
@@ -67,8 +71,9 @@ class RenderedFindings:
             for file in sorted(files, key=Path):
                 is_outside = name_in_chart(file, name).startswith("../") and not self._finder.listing.has(file)
                 if not (is_outside or file in listed or self._finder.exclusions.exclude(file)):
-                    command = report.account.format_chart_command(name, [file])
-                    report.account.add(Unjudged(Gap.VALUES_UNUSED, file, VALUES_FILE, command=command))
+                    command = report.account.format_chart_command(name, [file], is_named=bool(self._named))
+                    guess = name if file in unplaced else ""
+                    report.account.add(Unjudged(Gap.VALUES_UNUSED, file, VALUES_FILE, command=command, chart=guess))
 
     def _locate_named_findings(self) -> None:
         if not self._named:

@@ -21,8 +21,9 @@ from labtools.unjudged.wording import INSTALL_HELM, INSTALL_KUBECTL, get_words
 _FAILURES = (
     Gap.TOOL_FAILED, Gap.BUILD_FAILED, Gap.CHART_FAILED, Gap.NO_LONGER_RENDERS, Gap.REMOTE_BASE, Gap.REMOTE_DEPENDENCY
 )  # fmt: skip
-_PASS_VALUES = "Correct that. If values are missing, put only those in FILE, and scan it separately:"
+_PASS_VALUES = "Correct that. If values are missing, scan each environment, with all of its deployed values in FILE:"
 _REMEDIES = {
+    Gap.BUILD_FAILED: "Correct that, or supply what is missing.",
     Gap.LINK: "If you trust the target of the link, name that target as an argument too.",
     Gap.TOOL_FAILED: "Repeat the scan with free memory and disk.",
     Gap.NO_LONGER_RENDERS: "Name your version of Kubernetes with --cluster-version.",
@@ -31,7 +32,7 @@ _REMEDIES = {
     Gap.REMOTE_DEPENDENCY: "Add --download.",
 }
 _SEPARATE_SCANS = {
-    Gap.BUILD_FAILED: "Correct that. If it only needs flags, scan it separately:",
+    Gap.BUILD_FAILED: "Correct that, or supply what is missing. If it only needs flags, scan it separately:",
     Gap.OTHER_FORMAT: "Scan it separately, with -f for your values:",
     Gap.CHART_FAILED: _PASS_VALUES,
     Gap.VALUES_FAILED: _PASS_VALUES,
@@ -63,7 +64,8 @@ def format_unseen(
     shown = entries if details else entries[:SHOWN]
     rest = f" (--details lists all {len(entries)})" if len(shown) < len(entries) else ""
     yield f"Not scanned, which fails the scan{rest}:"
-    advisor = _Advisor(account, reader, offers_templates=all(part.gap is Gap.BUILD_FAILED for part in parts))
+    are_plain = all(part.gap is Gap.BUILD_FAILED and not reader.kustomizations.needs_build(part.file) for part in parts)
+    advisor = _Advisor(account, reader, offers_templates=are_plain)
     for part in shown:
         cause = part.error.rstrip(".") or get_words(part).reason
         yield printable(f"  {part.noun} {part.file}: {cause}.")
@@ -77,7 +79,7 @@ class _Advisor:
     account: InputAccount
     reader: InputReader
     offers_templates: bool
-    """That flag also excuses charts, whose files as they are written need not show what the values add."""
+    """That flag excuses every failed rendering, so the files of all of them must show their pods as they are."""
 
     def advise(self, part: Unjudged) -> Iterator[str]:
         """Yield the remedies of a part, the one that scans most of it first."""
@@ -106,9 +108,10 @@ class _Advisor:
             # No values help if the download of a dependency has failed.
             return []
         if part.gap is Gap.CHART_FAILED:
-            failed = self.account.select(Gap.VALUES_FAILED)
+            failed = self.account.select(Gap.VALUES_FAILED, Gap.VALUES_UNUSED)
             others = [entry for entry in failed if entry.noun == VALUES_FILE and entry.chart == part.file]
-            return [entry.command for entry in (part, *others)]
+            files = [part.values_files, *(entry.values_files or [entry.file] for entry in others)]
+            return [self.account.format_chart_command(part.file, [*names, "FILE"]) for names in files]
         needs_flags = part.gap is Gap.BUILD_FAILED and self.reader.kustomizations.needs_flags(part.file)
         return [part.command] if needs_flags or part.gap in (Gap.VALUES_FAILED, Gap.OTHER_FORMAT) else []
 

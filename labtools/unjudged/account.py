@@ -37,17 +37,16 @@ class InputAccount:
         if entry.chart and entry.gap in (Gap.CHART_FAILED, Gap.VALUES_FAILED):
             return self.format_chart_command(entry.chart, [*entry.values_files, "FILE"])
         if (entry.gap, entry.noun) == (Gap.OTHER_FORMAT, CHART) and self.program == _SCAN:
-            return self.format_chart_command(entry.file)
+            return self.format_chart_command(entry.file, is_named=True)
         if words.flags is not None:
             return f"{self.program} {shlex.join([format_argument(entry.file), *words.flags, *self.flags])}"
         if words.remedy:
             return words.command.format(program=self.program, flags=shlex.join(self.flags)).rstrip()
         return "lab scan --live" if self.program == _SCAN else "lab why --live"
 
-    def format_chart_command(self, chart: str, values_files: Sequence[str] = ()) -> str:
-        """Return the command that renders only one chart, such as ``lab scan --helm shop -f prod.yaml -n shop``."""
-        arguments = ["--helm"] if self.program == _SCAN else []
-        arguments.append(format_argument(chart))
+    def format_chart_command(self, chart: str, values_files: Sequence[str] = (), *, is_named: bool = False) -> str:
+        """Return a command such as ``lab scan shop -f prod.yaml``. With ``--helm``, it enables no further template."""
+        arguments = ["--helm", format_argument(chart)] if is_named else [format_argument(chart)]
         for file in values_files:
             arguments += ["-f", format_argument(file)]
         return f"{self.program} {shlex.join([*arguments, *self.flags])}"

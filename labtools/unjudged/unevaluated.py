@@ -56,7 +56,7 @@ def format_remedies(entries: Iterable[Unjudged]) -> Iterator[tuple[str, str]]:
         first = min(members, key=lambda entry: entry.file)
         remedy = _state_remedy(words)
         files = name_files((entry.file for entry in members), 1)
-        error = f": {printable(first.error).rstrip('.')}" if first.chart and len(members) == 1 else ""
+        error = f": {printable(first.error).rstrip('.')}" if first.chart and first.error and len(members) == 1 else ""
         text = f"{count_nouns(members)} ({files}): {words.state_reason(members)}{error}. {remedy}"
         yield text.rstrip(), "" if remedy else printable(first.command)
 

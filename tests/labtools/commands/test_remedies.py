@@ -21,11 +21,12 @@ from tests.labtools.commands.input_folder import K, run, write
 
 pytestmark = [needs_helm, needs_kubectl]
 NOTE = "--exclude is for what is never deployed, or is scanned by another command."
-PASS_VALUES = "Correct that. If values are missing, put only those in FILE, and scan it separately:"
+PASS_VALUES = "Correct that. If values are missing, scan each environment, with all of its deployed values in FILE:"
 FIELDS = "{{ with .Values.pod }}{{ toYaml . | nindent 2 }}{{ end }}\n"
 SHOP = chart("in/shop", web=MAY_FAIL) | {"in/shop/values.yaml": "fails: false"}
 INCOMPLETE = chart("in/shop", web=NEEDS_TAG)
-LOST = {f"in/prod/{K}": "resources: [lost.yaml]"}
+NO_SECRET = "secretGenerator: [{name: db, envs: [.env]}]\n"
+SUPPLY = "Correct that, or supply what is missing."
 
 
 def extend_chart(files, line):
@@ -33,7 +34,7 @@ def extend_chart(files, line):
 
 
 def scan_separately(*arguments, excluded):
-    commands = [f"lab scan --helm in/shop {words}".rstrip() + " -f FILE" for words in arguments]
+    commands = [f"lab scan in/shop {words}".rstrip() + " -f FILE" for words in arguments]
     return [PASS_VALUES, *commands, f"If you scan it separately, add --exclude /in/shop/{excluded}"]
 
 
@@ -65,12 +66,20 @@ REMEDIES = {
         ],
     ),
     "build": (
-        LOST,
+        {f"in/prod/{K}": NO_SECRET},
         [
-            "Correct that.",
+            SUPPLY,
             "Or add --templates, which scans its files unrendered, and excuses every failed rendering.",
             f"If you never deploy it, add --exclude /in/prod/{K}",
         ],
+    ),
+    "lost resource": (
+        {f"in/prod/{K}": "resources: [lost.yaml]"},
+        [SUPPLY, f"If you never deploy it, add --exclude /in/prod/{K}"],
+    ),
+    "values elsewhere": (
+        INCOMPLETE | {"in/envs/eu/a.yaml": "tag: a\nresources: {}", "in/envs/eu/other.yaml": "resources: {}"},
+        scan_separately("", "-f in/envs/eu/a.yaml", excluded="Chart.yaml"),
     ),
     "remote base": (
         {f"in/prod/{K}": "resources: [https://git.example/a]"},
@@ -96,14 +105,67 @@ def test_a_failed_rendering_ends_with_its_remedies(files, remedies):
     assert run("scan in --render --templates")[0] == 0
 
 
-@pytest.mark.parametrize("other", ["chart", "values", "remote base"])
+@pytest.mark.parametrize("other", ["chart", "values", "remote base", "lost resource"])
 def test_templates_is_not_offered_if_it_would_excuse_more_than_failed_builds(other):
     files, _ = REMEDIES[other]
-    write(files | {f"in/test/{K}": "resources: [lost.yaml]"})
+    write(files | {f"in/test/{K}": NO_SECRET})
 
     code, output = run("scan in --render")
 
     assert (code, "kustomization in/test: " in output, "--templates" in output) == (3, True, False)
+
+
+def test_templates_is_not_offered_for_the_helm_charts_of_a_kustomization():
+    write(chart("in/charts/web", web=TAKES_FIELDS) | {f"in/{K}": NO_SECRET + "helmCharts: [{name: web}]"})
+
+    code, output = run("scan in --download")
+
+    assert (code, SUPPLY in output, "--templates" in output) == (3, True, False)
+
+
+def test_an_example_of_values_that_does_not_render_fails_no_scan():
+    write(INCOMPLETE | {"in/shop/values-prod.yaml": "tag: a", "in/shop/values.example.yaml": "tag: ''"})
+    assert run("scan in --render")[0] == 0
+
+    write({"in/shop/values-eu.example.com.yaml": "tag: ''"})
+    assert run("scan in --render")[0] == 3
+
+
+def test_unplaced_values_with_an_empty_block_are_named_but_fail_no_scan():
+    write(chart("in/shop", web=TAKES_FIELDS) | {"in/envs/eu/a.yaml": BLOCK, "in/envs/us/a.yaml": "pod: {a: b}"})
+
+    code, output = run("scan in --render --strict")
+
+    assert (code, "Use: lab scan in/shop -f in/envs/eu/a.yaml\n" in output, "envs/us" in output) == (0, True, False)
+
+
+PASSWORD = "db: {password: ZZprodPw9}"
+SCHEMA = '{"properties": {"db": {"properties": {"password": {"pattern": "^.{16,}$"}}}}}'
+LEAKS = {
+    "schema": ({"values.yaml": PASSWORD, "values.schema.json": SCHEMA}, "/db/password"),
+    "fail": (
+        {"values.yaml": PASSWORD, "templates/a.yaml": '{{ fail (printf "db needs a host: %s" (toJson .Values.db)) }}'},
+        "db needs a host",
+    ),
+    "range": (
+        {"values.yaml": PASSWORD, "templates/a.yaml": "{{ range .Values.db.password }}{{ end }}"},
+        ".Values.db.password",
+    ),
+    "anchor": ({"values-prod.yaml": "db:\n  password: *ZZprodPw9"}, "unknown anchor"),
+}
+
+
+@pytest.mark.parametrize(("files", "shown"), LEAKS.values(), ids=LEAKS)
+def test_an_error_hides_the_values_of_a_chart_without_a_secret(files, shown):
+    write(chart("shop", web=CLEAN) | {f"shop/{name}": text for name, text in files.items()})
+    values = f"-f shop/{next(iter(files))}"
+    lines = ["scan shop --render", "scan shop --render --details", f"scan --helm shop {values}", f"why shop {values}"]
+
+    for line in lines:
+        text, document = run(line)[1], run(f"{line} --json")[1]
+
+        assert shown in " ".join(text.split())
+        assert "ZZ" not in text + document
 
 
 def test_a_failed_download_gets_no_separate_command():
@@ -120,7 +182,7 @@ def test_a_separate_command_repeats_what_decides_its_answer():
 
     _, output = run("scan in -f a.yaml -f b.yaml -n shop --cluster-version 1.35")
 
-    assert "lab scan --helm in/shop -f a.yaml -f b.yaml -f FILE -n shop --cluster-version 1.35\n" in output
+    assert "lab scan in/shop -f a.yaml -f b.yaml -f FILE -n shop --cluster-version 1.35\n" in output
 
 
 def test_values_for_another_chart_do_not_fail_a_chart_that_its_own_values_complete():
@@ -142,7 +204,7 @@ def test_a_guess_that_fails_is_named_with_its_chart_and_helms_error():
     code, output = run("scan in --render")
 
     assert (code, ": refused." in output) == (0, True)
-    assert output.endswith("\n    Use: lab scan --helm in/shop -f in/values-a.yaml -f FILE\n")
+    assert output.endswith("\n    Use: lab scan in/shop -f in/values-a.yaml -f FILE\n")
 
 
 def test_no_pattern_is_offered_that_excludes_another_chart_too(monkeypatch):
@@ -233,6 +295,29 @@ def write_values_elsewhere(name, values, spread):
     return TAG + values
 
 
+def write_environments(name, values, spread):
+    """The values are neither in the chart nor beside it. Each chart has its own key, as it has its own files."""
+    environments = {f"in/envs/{key}/{name}.yaml": text.replace("pod", name) for key, text in spread(values).items()}
+    write(chart(f"in/charts/{name}", web=NEEDS_TAG + FIELDS.replace("pod", name)) | environments)
+    return TAG
+
+
+def write_application(name, values, spread):
+    """The block is in a string, so only the Application shows that the file matters."""
+    source = f"{{repoURL: git.example, path: in/charts/{name}, helm: {{valueFiles: [../../envs/eu/{name}.yaml]}}}}"
+    application = f"apiVersion: argoproj.io/v1alpha1\nkind: Application\nspec: {{source: {source}}}"
+    text = values.removeprefix("pod: {").removesuffix("}\n")
+    write(chart(f"in/charts/{name}", web=f"{NEEDS_TAG}  {{{{ .Values.{name} }}}}\n"))
+    write({f"in/argo/{name}.yaml": application, f"in/envs/eu/{name}.yaml": f"{name}: '{text}'"})
+    return TAG
+
+
+def write_disabled_worker(name, values, spread):
+    worker = "{{ if .Values.worker }}\n" + TAKES_FIELDS + "{{ end }}"
+    write(chart(f"in/{name}", web=NEEDS_TAG, worker=worker) | {f"in/{name}/values.yaml": f"worker: false\n{values}"})
+    return TAG
+
+
 def write_package(name, values, spread):
     pack(f"in/{name}.tgz", chart(name, web=TAKES_FIELDS) | {f"{name}/values.yaml": values})
     return ""
@@ -248,9 +333,19 @@ def write_overlay(name, values, spread):
     return ""
 
 
+def write_removing_overlay(name, values, spread):
+    """Only the build shows that its patch leaves an empty block."""
+    write_overlay(name, values, spread)
+    path = "/spec/resources/requests" if values == BLOCK else "/spec/resources"
+    patch = f"{{target: {{kind: Pod}}, patch: '- {{op: remove, path: {path}}}'}}"
+    write({f"in/{name}/base/web.yaml": CLEAN + "  resources: {requests: {cpu: 2}}\n"})
+    write({f"in/{name}/prod/{K}": f"resources: [../base]\n{NO_SECRET}patches: [{patch}]"})
+    return ""
+
+
 WRITERS = (
     write_layered, write_tag_in_dev, write_tag_at_deploy, write_values_beside, write_values_elsewhere, write_package,
-    write_overlay,
+    write_overlay, write_environments, write_application, write_disabled_worker, write_removing_overlay,
 )  # fmt: skip
 
 
@@ -272,7 +367,7 @@ def generate(seed):
 def list_commands(scan, output):
     """Return the separate commands with their missing values, and the scan with all flags that are offered for it."""
     commands = []
-    for command in re.findall(r"lab (scan --helm .*)", output):
+    for command in re.findall(r"(?m)^ +(?:Use: )?lab (scan .*app\d.*)", output):
         [name] = set(re.findall(r"app\d", command))
         commands.append(command.replace("FILE", f"missing/{name}.yaml"))
     flags = re.findall(r"(?:If you scan it separately, add|Or add|Add) (--[^,\n]*[^,.\n])", output)
@@ -286,6 +381,8 @@ def test_one_of_the_printed_commands_reports_a_planted_block(seed):
     scan = "scan in --render"
     code, output = run(scan)
 
+    for overlay in re.findall(rf"kustomization (\S+): .*\n +{SUPPLY}\n(?! +Or add)", output):
+        write({f"{overlay}/.env": "a=b"})
     *separate, repeated = [run(command) for command in list_commands(scan, output)]
 
     codes = [code for code, _ in (*separate, repeated)]

@@ -263,7 +263,7 @@ def test_a_url_in_an_argument_is_not_a_file():
 def test_a_command_that_has_just_failed_is_not_suggested(calls):
     write({**chart("app", web=HEALTHY), "app/fails": "", f"k/{K}": "resources: [missing.yaml]"})
 
-    assert list_commands("scan . --render") == ["lab scan --helm app -f FILE", "lab scan --live"]
+    assert list_commands("scan . --render") == ["lab scan app -f FILE", "lab scan --live"]
 
 
 @needs_kubectl

@@ -83,8 +83,8 @@ def select(commands, *names):
 
 
 ALL_COMMANDS = sorted({command for page in PAGES for command in find_commands(page.read_text())})
-# The chart of the example with --helm is the reader's own.
-QUESTIONS = [command for command in select(ALL_COMMANDS, "why", "scan") if "--helm" not in command]
+# The chart of an example with values is the reader's own.
+QUESTIONS = [command for command in select(ALL_COMMANDS, "why", "scan") if not {"--helm", "FILE"} & {*command}]
 
 
 @pytest.fixture(scope="module")
