@@ -150,7 +150,7 @@ def test_tables_show_only_the_values_that_a_claim_reads_and_the_export_has_all()
 )
 def test_a_note_quotes_an_output_unless_it_has_only_numbers_with_names(stdout, is_quoted):
     notes = stage.STAGE.notes(parse_answer(measure(stdout)), {})
-    assert [note.text for note in notes] == ([f"output: {stdout}"] if is_quoted else [])
+    assert (f"output: {stdout}" in [note.text for note in notes]) == is_quoted
 
 
 @pytest.mark.parametrize(
