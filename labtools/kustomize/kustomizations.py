@@ -3,7 +3,6 @@
 Nothing is built here: wherever a build could change an answer, the answer names the command that builds it.
 """
 
-import functools
 import os
 import re
 import shlex
@@ -122,11 +121,11 @@ class Kustomizations:
     """The kustomizations among the files of an input. ``incomplete`` has the roots with resources outside of it."""
 
     def __init__(self, files: Iterable[str] = (), link_rule: LinkRule | None = None) -> None:
-        link_rule = link_rule or LinkRule()
-        self._resolve = link_rule.find_real_path
-        self._load = functools.cache(functools.partial(_read_kustomization, link_rule=link_rule))
+        self._link_rule = link_rule or LinkRule()
+        self._resolve = self._link_rule.find_real_path
+        self._loaded: dict[str, Kustomization | None] = {}
         self._owners: dict[str, str | None] = {}
-        self._list_parts = functools.cache(self._collect_parts)
+        self._parts: dict[str, dict[str, str]] = {}
         self._inclusions: dict[object, dict[Inclusion, None]] = defaultdict(dict)
         self._roots: dict[str, dict[str, None]] = defaultdict(dict)
         self._flags: dict[str, set[str]] = defaultdict(set)
@@ -146,15 +145,14 @@ class Kustomizations:
             if self._resolve(folder) not in self._roots:
                 self._add_root(folder)
 
+    def _load(self, folder: str) -> Kustomization | None:
+        if folder not in self._loaded:
+            self._loaded[folder] = _read_kustomization(folder, self._link_rule)
+        return self._loaded[folder]
+
     def _load_listed(self, files: Iterable[str]) -> dict[str, Kustomization]:
-        loaded = {}
-        for file in files:
-            if os.path.basename(file) not in NAMES:
-                continue
-            folder = os.path.dirname(os.path.normpath(file)) or "."
-            if entry := self._load(self._resolve(folder)):
-                loaded[folder] = entry
-        return loaded
+        folders = [os.path.dirname(os.path.normpath(file)) or "." for file in files if os.path.basename(file) in NAMES]
+        return {folder: entry for folder in folders if (entry := self._load(self._resolve(folder)))}
 
     def find_inclusions(self, file: str) -> list[Inclusion]:
         """Return every way in which a file is deployed."""
@@ -229,11 +227,13 @@ class Kustomizations:
             self._owners[file] = folder if folder is None or os.path.isabs(file) else os.path.relpath(folder)
         return self._owners[file]
 
-    def _collect_parts(self, folder: str) -> dict[str, str]:
-        parent = os.path.dirname(folder)
-        entry = self._load(self._resolve(folder))
-        inherited = {} if parent == folder else self._list_parts(parent)
-        return inherited | dict.fromkeys(entry.parts if entry else (), folder)
+    def _list_parts(self, folder: str) -> dict[str, str]:
+        if folder not in self._parts:
+            parent = os.path.dirname(folder)
+            entry = self._load(self._resolve(folder))
+            inherited = {} if parent == folder else self._list_parts(parent)
+            self._parts[folder] = inherited | dict.fromkeys(entry.parts if entry else (), folder)
+        return self._parts[folder]
 
     def _add_root(self, root: str) -> None:
         self.roots.append(root)

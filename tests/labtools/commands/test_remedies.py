@@ -364,6 +364,16 @@ def generate(seed):
         write({f"missing/app{number}.yaml": writer(f"app{number}", values, spread)})
 
 
+def test_templates_is_not_offered_if_a_patch_removes_resources():
+    write_removing_overlay("shop", BLOCK, None)
+
+    code, output = run("scan in --render")
+
+    assert (code, "--templates" in output) == (3, False)
+    write({"in/shop/prod/.env": "a=b"})
+    assert run("scan in --render")[0] == 1
+
+
 def list_commands(scan, output):
     """Return the separate commands with their missing values, and the scan with all flags that are offered for it."""
     commands = []
