@@ -8,7 +8,9 @@ import pytest
 
 from lab.claims.api_objects import ApiObject
 from lab.claims.shapes import describe_view
+from lab.core.formatting import group_pairs
 from lab.core.partial_text import PartialList, UnknownPart
+from lab.core.samples import SampleList
 from lab.experiment.loading import read_experiment
 from lab.experiment.schema import to_tuple
 from lab.results.store import Store
@@ -85,12 +87,24 @@ def test_every_value_in_a_view_is_exported(folder):
                 continue  # The medians of the exported repetitions.
             if isinstance(value, UnknownPart | PartialList):
                 continue  # A starved node or an earlier release has left it unknown, or incomplete.
+            if isinstance(value, SampleList):
+                continue  # The next test has these.
             # A step may also be named "pods".
             owners = [name for parent, name in pairwise(path) if parent == "pods" and name in exported]
             candidates = exported[owners[-1]] if owners else everything
             if not list_spellings(value) & candidates:
                 absent.append((path, value))
         assert absent == []
+
+
+def test_every_list_of_samples_is_exported():
+    ((name, raw, view, _),) = read_samples(ROOT / "experiments/shrink-cache")
+    stage = by_name[name]
+    rows = [row for row in stage.sampling.list_values(stage.parse(raw)) if not row.is_withheld]
+    exported = group_pairs(((row.pod, row.quantity), row.value) for row in rows)
+    lists = [list(value) for _, value in iter_leaves(view) if isinstance(value, SampleList)]
+    assert lists
+    assert Counter(map(tuple, lists)) == Counter(map(tuple, exported.values()))
 
 
 @pytest.mark.matrix
