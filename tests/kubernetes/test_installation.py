@@ -305,7 +305,7 @@ def test_a_program_that_does_not_become_ready_is_an_error(install, machine, tmp_
     machine.failing_programs.add("systemd-run")
     machine.journal = "no device"
     with pytest.raises(NodeError, match=r"(?s)driver did not become ready.*no device"):
-        start_program(Program(name="driver", path=tmp_path), cluster)
+        start_program(Program(name="driver", path=tmp_path, digest=""), cluster)
 
 
 @each_distro

@@ -131,7 +131,8 @@ def test_the_quota_of_a_template_gets_the_namespace_and_is_awaited():
     ctx.experiment.placement.pods = {}
     ctx.experiment.get_settings.return_value.pods = ["be"]
     ctx.experiment.get_settings.return_value.default_quota = True
-    ctx.experiment.render.return_value = json.dumps(BUDGET)
+    ctx.experiment.select_objects.return_value = ()
+    ctx.render.return_value = json.dumps(BUDGET)
     ctx.experiment.render_stage.return_value = {"quota": json.dumps(BUDGET)}
     success = Completed(exit_status=0, stdout="", stderr="", seconds=0)
     ctx.create_pod.return_value = ctx.kubectl.call.return_value = success

@@ -136,7 +136,8 @@ def test_a_bug_report_has_no_password(tmp_path, seed):
         logs=tmp_path / "logs", experiment=load(tmp_path, STEPS, *passwords), preparation=UserPods(tmp_path, print)
     )
     lab.kubernetes.collect_logs.return_value = logs.items()
-    report = BugReport(Scenario().cell, ["steps"], Mock(run_id="run", list_arguments=lambda cell: []), lab)
+    plan = Mock(run_id="run", list_arguments=lambda cell: [], rounds=Mock(number=1))
+    report = BugReport(Scenario().cell, ["steps"], plan, lab)
     report.errors.append(say())
 
     report.save(Mock(facts={}), None)

@@ -49,9 +49,9 @@ def test_evictions_stand_in_their_order(readings):
     by_name = replace(evictions, pods=dict(sorted(evictions.pods.items(), reverse=True)))
     grids = build_grids(analyse(replace(readings["eviction"], observation=by_name)), "eviction")
 
-    for section in ("main", "explanation", "details"):
-        header, rows = grids[section][0].to_text()
-        assert [header[1], *(row[1] for row in rows)] == ["Evicted as number", *"12345"]
+    header, rows = grids["main"][0].to_text()
+    assert [header[1], *(row[1] for row in rows)] == ["Evicted as number", *"12345"]
+    assert [row[0] for row in grids["explanation"][0].to_text()[1]] == [row[0] for row in rows]
 
 
 def test_the_kernel_stage_has_a_row_for_each_pod_and_each_container(readings):

@@ -95,7 +95,7 @@ def test_reps_warns_if_no_stage_repeats(capfd):
 
     assert main([*arguments, str(ROOT / "experiments/neighbours")]) == 0
     assert "--reps" not in capfd.readouterr().err
-    assert main([*arguments, str(ROOT / "experiments/pressure")]) == 0
+    assert main([*arguments, str(ROOT / "experiments/gitlab-job")]) == 0
     assert "--reps" in capfd.readouterr().err
 
 

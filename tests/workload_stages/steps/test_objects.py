@@ -1,6 +1,7 @@
 """How steps name objects, and in which namespaces they act on them."""
 
 import json
+from functools import partial
 from unittest.mock import Mock
 
 import pytest
@@ -10,6 +11,7 @@ from lab.core.model import CommandError, UsageError
 from lab.nodes.host import Completed
 from lab.stages import by_name
 from lab.stages.common.admissions import placement
+from lab.stages.common.collecting.context import StageContext
 from lab.stages.common.contract import Setup
 from lab.workload_stages.steps.actions import execute
 from lab.workload_stages.steps.answers import combine_responses
@@ -28,6 +30,12 @@ def plan(folder, objects, action, settings=""):
     return experiment
 
 
+def mock_context(experiment):
+    ctx = Mock(experiment=placement.place(STEPS, experiment), stamped=STEPS.hash_inputs(experiment))
+    ctx.render = partial(StageContext.render, ctx)
+    return ctx
+
+
 def run_last_step(experiment, names=()):
     """Return the calls of kubectl that change something. ``names`` has what `kubectl get` finds in each namespace."""
 
@@ -35,7 +43,7 @@ def run_last_step(experiment, names=()):
         found = dict(names).get(args[2], "") if verb == "get" else ""
         return Completed(exit_status=0, stdout=found, stderr="", seconds=0)
 
-    ctx = Mock(experiment=placement.place(STEPS, experiment))
+    ctx = mock_context(experiment)
     ctx.kubectl.call.side_effect = call
     ctx.kubectl.get_text.return_value = ""
     ctx.list_pods.return_value = {}
@@ -120,7 +128,7 @@ def test_an_action_on_a_pod_accepts_its_kind(tmp_path, action):
 
 def test_the_pods_of_a_deleted_namespace_stay_listed_until_they_have_stopped(tmp_path):
     experiment = plan(tmp_path, [build_namespace("shop")], 'delete = "shop", until_gone = false, until = "5 s"')
-    ctx = Mock(experiment=placement.place(STEPS, experiment))
+    ctx = mock_context(experiment)
     ctx.kubectl.call.return_value = Completed(exit_status=0, stdout="", stderr="", seconds=0)
     periods = {"web": 0, "patient": 30}
     ctx.list_pods.return_value = {name: {"spec": {"terminationGracePeriodSeconds": periods[name]}} for name in periods}
@@ -146,7 +154,7 @@ def test_a_pod_is_refused_if_its_namespace_is_gone_but_not_after_another_error(t
 @pytest.mark.parametrize(("distro", "looks"), [("upstream", 1), ("k3s", 2)])
 def test_only_on_k3s_does_a_deletion_wait_for_the_finalizers_of_a_namespace(tmp_path, distro, looks):
     experiment = plan(tmp_path, [build_namespace("shop")], 'delete = "shop"')
-    ctx = Mock(experiment=placement.place(STEPS, experiment))
+    ctx = mock_context(experiment)
     ctx.cluster.cell.distro = distro
     ctx.kubectl.call.return_value = Completed(exit_status=0, stdout="", stderr="", seconds=0)
     ctx.list_pods.return_value = {}

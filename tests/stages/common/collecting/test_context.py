@@ -29,14 +29,14 @@ def test_the_policy_of_an_earlier_stage_is_deleted_with_its_pods(monkeypatch):
     monkeypatch.setattr(context, "POLICY_S", 0)
     cluster = make_cluster()
     experiment = read_experiment(ROOT / "experiments" / "cure")
-    ctx = build_context(cluster, experiment, Mock())
+    ctx = build_context(cluster, experiment, Mock(), "cpu")
     ctx.apply_objects(by_name["cpu"])
     cluster.reset_mock()
     cluster.kubectl.get.return_value["items"].append({"metadata": {"name": "web", "namespace": "lab", "uid": "1"}})
 
     ctx.apply_objects(by_name["cpu"])
     cluster.kubectl.request_deletion.assert_not_called()
-    ctx.apply_objects(by_name["steps"])
+    build_context(cluster, experiment, Mock(), "steps", applied=ctx.applied).apply_objects(by_name["steps"])
 
     cluster.kubectl.request_deletion.assert_called_once_with("lab", ["web"])
     (call,) = cluster.kubectl.call.call_args_list
