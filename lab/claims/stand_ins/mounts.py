@@ -21,8 +21,8 @@ _ON_EVERY_NODE = ("/", "/dev", "/proc", "/sys", "/var/log")
 def list_additions(written: Written, moments: Sequence[Moment]) -> Iterator[Addition]:
     """Yield a doubt for each pod on the node that lacks a PersistentVolumeClaim, or needs a path of its node."""
     provided: dict[str, set[str]] = {pod.namespace: set() for pod in written.pods.values()}
-    for name, pod in written.pods.items():
-        provided[pod.namespace].update(list_claim_names(name, pod.specs.get("StatefulSet", {})))
+    for name, owner in written.pods.items():
+        provided[owner.namespace].update(list_claim_names(name, owner.specs.get("StatefulSet", {})))
     for moment in moments:
         # A claim that a step deletes stays until its pods have gone.
         for claim in written.claims:
@@ -38,9 +38,8 @@ def list_additions(written: Written, moments: Sequence[Moment]) -> Iterator[Addi
             # The record lacks the volume claim templates of a custom StatefulSet.
             if pod is None or ("StatefulSet" in pod.kinds and "StatefulSet" not in pod.specs):
                 continue
-            if missing := list_missing_claims(
-                edited.original, pod.specs.get("StatefulSet", {}), provided[pod.namespace]
-            ):
+            stateful_set = pod.specs.get("StatefulSet", {})
+            if missing := list_missing_claims(edited.original, stateful_set, provided[pod.namespace]):
                 decision = Decision(
                     values=_START | values.OUTCOME if edited.runs_own_program else _START,
                     action=f"runs {{pods}} without the PersistentVolumeClaim {join_with_and(missing)}",
