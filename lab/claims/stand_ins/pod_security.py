@@ -10,8 +10,8 @@ from lab.experiment.substitution.decisions import HOST_NETWORK
 from lab.stages.common.pod_use import Addition
 
 _HOST_NAMESPACES = ("hostNetwork", "hostPID", "hostIPC")
-_ONLY_HOST_NAMESPACES = re.compile(r"^Warning: (\S+)( \(and \d+ other pods?\))?: host namespaces$", re.MULTILINE)
-"""One line covers all pods with the same violations: see ``decoratePodWarnings`` in k8s.io/pod-security-admission."""
+_ONLY_HOST_NAMESPACES = re.compile(r"Warning: (\S+)( \(and \d+ other pods?\))?: host namespaces(?= Warning: |$)")
+"""One warning covers all pods with the same violations: see k8s.io/pod-security-admission. A step stores all on one line."""
 _WARNING = replace(HOST_NETWORK, values=frozenset({"step.message"}))
 
 

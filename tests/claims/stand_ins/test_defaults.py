@@ -9,7 +9,7 @@ LEAK = (
 )
 KILLS = "steps.b.pods.web.containers.app.oom_kills"
 LABEL = 'patch = { object = "namespace/lab", body = {} }'
-HEADING = 'Warning: existing pods in namespace "lab" violate the new PodSecurity enforce level "baseline:latest"\n'
+HEADING = 'Warning: existing pods in namespace "lab" violate the new PodSecurity enforce level "baseline:latest"'
 
 
 def build_pod(name="web", **spec):
@@ -41,6 +41,7 @@ def test_never_decides_further_kills_until_the_pod_is_deleted(tmp_path, expressi
     [
         ("web: host namespaces", {}, True),
         ("agent (and 1 other pod): host namespaces", {}, True),
+        ("web: host namespaces Warning: agent: privileged", {}, True),
         ("agent: host namespaces", {}, False),
         ("web: host namespaces, privileged", {}, False),
         ("web: host namespaces", {"hostPID": True}, False),
@@ -50,7 +51,7 @@ def test_never_decides_further_kills_until_the_pod_is_deleted(tmp_path, expressi
 def test_the_host_network_decides_a_warning_that_lists_nothing_else(tmp_path, line, spec, is_decided):
     objects = [build_pod(**spec), build_pod("agent", hostNetwork=True)]
     cases = format_steps('apply = ["web", "agent"]', LABEL)
-    message = f"{HEADING}Warning: {line}\nnamespace/lab patched"
+    message = f"namespace/lab patched {HEADING} Warning: {line}"
 
     reason = explain(tmp_path, "'violate' in steps.b.message", objects, cases, message=message)
 
