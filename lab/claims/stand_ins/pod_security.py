@@ -11,7 +11,7 @@ from lab.stages.common.pod_use import Addition
 
 _HOST_NAMESPACES = ("hostNetwork", "hostPID", "hostIPC")
 _ONLY_HOST_NAMESPACES = re.compile(r"Warning: (\S+)( \(and \d+ other pods?\))?: host namespaces(?= Warning: |$)")
-"""One warning covers all pods with the same violations: see k8s.io/pod-security-admission. A step stores all on one line."""
+"""One warning covers all pods with the same violations. A step stores all warnings on one line."""
 _WARNING = replace(HOST_NETWORK, values=frozenset({"step.message"}))
 
 
