@@ -51,10 +51,12 @@ def test_each_step_gets_a_file_that_ends_with_a_sample_and_names_the_containers_
 ):
     state, output = tmp_path_factory.mktemp("k3s"), tmp_path_factory.mktemp("samples")
     tree(BURSTABLE, **FILES)
-    for container_id, annotations in {"a1": {"io.kubernetes.cri.container-name": "app"}, "sandbox": {}}.items():
+    named = {"io.kubernetes.cri.container-name": "app"}
+    for container_id, annotations in {"a1": named, "without_limits_yet": named, "sandbox": {}}.items():
         tree(f"{BURSTABLE}/cri-containerd-{container_id}.scope", **FILES)
         Path(state, TASKS, container_id).mkdir(parents=True)
         Path(state, TASKS, container_id, "config.json").write_text(json.dumps({"annotations": annotations}))
+    Path(state, TASKS, "a1", "init.pid").touch()
     signals = MagicMock(SIGUSR1=signal.SIGUSR1)
     signals.sigtimedwait.side_effect = [None, None, "end of step 1", "end of step 2", None, Stopped]
     monkeypatch.setattr(scripts.pod_memory, "signal", signals)
