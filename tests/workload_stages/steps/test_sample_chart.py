@@ -1,6 +1,7 @@
 """The lines and pods of the chart of samples."""
 
 import math
+from types import SimpleNamespace
 
 import pytest
 from matplotlib.figure import Figure
@@ -8,6 +9,7 @@ from matplotlib.figure import Figure
 from lab.core.formatting import MIB
 from lab.parsers.pods import parse_lab_pods
 from lab.parsers.starvation import Waits
+from lab.workload_stages.pod_history.timeline import Kind
 from lab.workload_stages.steps.sample_reports import chart, series
 from lab.workload_stages.steps.samples.parser import SampleReader
 from lab.workload_stages.steps.samples.values import MEMORY_MAX, WORKING_SET
@@ -105,3 +107,21 @@ def test_a_node_that_was_always_starved_gets_an_empty_panel_for_cpu():
     assert [text.get_text() for text in cpu.texts] == ["unknown"]
     assert cpu.get_ylim()[1] == chart.LEAST_CORES
     assert "unknown where the node was starved" in figure.subfigs[-1].texts[0].get_text().replace("\n", " ")
+
+
+@pytest.mark.parametrize(("new_mib", "marked"), [(32, [(0, 32)]), (64, [(0, 64)])], ids=["limit", "only requests"])
+def test_a_resize_is_marked_only_on_what_it_has_changed(new_mib, marked):
+    def sample(at):
+        app = sample_cgroup("u", "app", instance="a", limit=(64 if at < 20 else new_mib) * MIB)
+        sidecar = sample_cgroup("u", "proxy", instance="p", limit=16 * MIB)
+        init = [sample_cgroup("u", "migrate", instance="m", limit=8 * MIB)] if at < 3 else []
+        return [*init, app, sidecar]
+
+    memory, cpu = Figure().subplots(2)
+    resized = SimpleNamespace(kind=Kind.RESIZED, pod="web", container="", first_time_s=None, time_s=20)
+    step = read_step({at: sample(at) for at in range(30)})
+    panel = chart._Panel(memory=memory, cpu=cpu, origin_s=20, steps=[step], events=[resized])
+
+    chart._draw_events(panel, [series.Series("web", name, name) for name in ("migrate", "app", "proxy")])
+
+    assert ([tuple(line.get_xydata()[0]) for line in memory.lines], len(cpu.lines)) == (marked, 0)

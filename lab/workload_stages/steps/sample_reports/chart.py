@@ -67,6 +67,17 @@ class _Panel:
         axes.plot([time_s - self.origin_s for time_s, _ in line], [value for _, value in line], **style)
 
 
+@dataclass(frozen=True, slots=True, kw_only=True)
+class _Trace:
+    """The memory or the CPU of one series."""
+
+    axes: Any
+    series: Series
+    colour: str
+    usage: Line
+    limit: Line
+
+
 def has_samples(results: StepResults) -> bool:
     """Return whether an attempt has anything to draw."""
     return any(step.node for _, step in lines.list_sampled_steps(results))
@@ -102,6 +113,7 @@ def _draw_versions(figure: Any, columns: Columns, group: Sequence[Series], numbe
         _label_starvation(panel, group)
         for position, series in enumerate(group):
             _draw_series(panel, series, position)
+        _draw_events(panel, group)
         period = (steps[0].start_s - panel.origin_s, steps[-1].end_s - panel.origin_s)
         memory.set(ylabel="Memory (MiB)", xlim=period)
         memory.tick_params(labelbottom=False)
@@ -175,22 +187,47 @@ def _style_limit(position: int) -> dict[str, Any]:
 def _draw_series(panel: _Panel, series: Series, position: int) -> None:
     colour = f"C{position}"
     _draw_cache(panel, series, colour)
-    events = [event for event in panel.events if _concerns(event, series)]
     for axes, used, limited in ((panel.memory, WORKING_SET, MEMORY_MAX), (panel.cpu, CORES, CPU_LIMIT)):
-        usage = lines.trace(panel.steps, series.pod, series.container, used)
-        limit = lines.trace_limit(panel.steps, series, limited)
-        panel.plot(axes, usage, color=colour, **USAGE)
-        panel.plot(axes, limit, color=colour, **_style_limit(position))
-        for event in events:
-            if axes is panel.memory or (event.kind in RESIZES and lines.find_level(limit, 0) is not None):
-                panel.plot(
-                    axes, [_place_marker(event, usage, limit)], color=colour, clip_on=False, **_style_marker(event.kind)
-                )
+        panel.plot(axes, lines.trace(panel.steps, series.pod, series.container, used), color=colour, **USAGE)
+        panel.plot(axes, lines.trace_limit(panel.steps, series, limited), color=colour, **_style_limit(position))
+
+
+def _draw_events(panel: _Panel, group: Sequence[Series]) -> None:
+    """Mark each event on the series that it concerns.
+
+    A resize is marked on the limits that it has changed. If it has changed none, it is marked once for its pod.
+    """
+    traces = [
+        _Trace(
+            axes=axes,
+            series=series,
+            colour=f"C{position}",
+            usage=lines.trace(panel.steps, series.pod, series.container, used),
+            limit=lines.trace_limit(panel.steps, series, limited),
+        )
+        for position, series in enumerate(group)
+        for axes, used, limited in ((panel.memory, WORKING_SET, MEMORY_MAX), (panel.cpu, CORES, CPU_LIMIT))
+    ]
+    for event in panel.events:
+        concerned = [trace for trace in traces if _concerns(event, trace.series)]
+        marked = [trace for trace in concerned if trace.axes is panel.memory]
+        if event.kind in RESIZES:
+            time_s = _get_time(event)
+            changed = [trace for trace in concerned if lines.changes_near(trace.limit, time_s)]
+            running = [trace for trace in marked if lines.list_levels_near(trace.usage, time_s)]
+            marked = (changed if event.kind is Kind.RESIZED else []) or (running or marked)[:1]
+        for trace in marked:
+            point = _place_marker(event, trace.usage, trace.limit)
+            panel.plot(trace.axes, [point], color=trace.colour, clip_on=False, **_style_marker(event.kind))
+
+
+def _get_time(event: Event) -> float:
+    return event.first_time_s or event.time_s or 0.0
 
 
 def _place_marker(event: Event, usage: Line, limit: Line) -> tuple[float, float]:
     """A resize lies on the limit. So does an OOM kill at a limit, whose peak usually falls between two samples."""
-    time_s = event.first_time_s or event.time_s or 0.0
+    time_s = _get_time(event)
     level = None
     if event.kind in RESIZES:
         # The times of the API server's events are rounded down, and the next sample comes up to a second later.

@@ -14,6 +14,9 @@ from lab.workload_stages.steps.samples.values import WORKING_SET, Quantity
 MOST_PODS = 6
 SAME_ROUND_S = 0.5
 """The samples of a pod and its containers are taken one after the other, within this time."""
+NEAR_S = 4.0
+"""The kubelet reports a resize up to a few seconds after it has written the limit."""
+
 type Line = list[tuple[float, float]]
 """Times and values. A value of NaN interrupts the line."""
 
@@ -105,6 +108,16 @@ def trace_limit(steps: Sequence[StepSamples], series: Series, quantity: Quantity
         limits = [value for own_s, value in known[position : position + 1] if own_s - time_s < SAME_ROUND_S]
         line.append((time_s, min([*limits, limit])))
     return line
+
+
+def list_levels_near(line: Line, time_s: float) -> list[float]:
+    """Return the values of a line around the time of an event."""
+    return [value for point_s, value in line if abs(point_s - time_s) <= NEAR_S]
+
+
+def changes_near(limit: Line, time_s: float) -> bool:
+    """Return whether a limit is set or changed around the time of an event."""
+    return len({None if math.isnan(value) else value for value in list_levels_near(limit, time_s)}) > 1
 
 
 def find_level(line: Line, time_s: float) -> float | None:
