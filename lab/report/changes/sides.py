@@ -8,6 +8,7 @@ from typing import NamedTuple
 
 from lab.claims import expressions
 from lab.core.model import Cell
+from lab.core.reads import SAMPLES
 from lab.parsers.raw_lines import RawLine
 from lab.report.analysis import SIGNS, Analysis
 from lab.report.effect_values import read_effect
@@ -28,6 +29,7 @@ class EffectValue(NamedTuple):
     is_reference: bool = False
     times: frozenset[str] = frozenset()
     """The names of the times that it is computed from."""
+    reads_samples: bool = False
 
     def format(self) -> str:
         """Return the text after its sign."""
@@ -185,16 +187,16 @@ def _collect_effects(cell: Cell, analyses: Sequence[Analysis]) -> dict[str, Effe
         for row in analysis.effects([cell]):
             # The effect is that of the attempt whose values are compared.
             text, good = read_effect(row.claim, analysis.index_attempts(row.stage)[cell.name].shown)
-            times = _list_times(shown[row.label])
-            effects[row.label] = EffectValue(text, good, row.stage, analysis.group.is_reference, times)
+            times = frozenset(name for name in _list_names(shown[row.label]) if name.endswith(SECONDS))
+            reads_samples = SAMPLES in _list_names(shown[row.label])
+            effects[row.label] = EffectValue(text, good, row.stage, analysis.group.is_reference, times, reads_samples)
     return effects
 
 
-def _list_times(expression: str) -> frozenset[str]:
+def _list_names(expression: str) -> list[str]:
     nodes = list(ast.walk(expressions.compile_expression(expression)))
     names = [node.attr for node in nodes if isinstance(node, ast.Attribute)]
-    names += [str(node.value) for node in nodes if isinstance(node, ast.Constant)]
-    return frozenset(name for name in names if name.endswith(SECONDS))
+    return names + [str(node.value) for node in nodes if isinstance(node, ast.Constant)]
 
 
 def load_published(path: Path) -> Side:

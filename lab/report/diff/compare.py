@@ -371,7 +371,7 @@ def _pair_effects(pairs: Sequence[Pair], labels: Sequence[str]) -> list[EffectPa
         for name, old in left.effects.items():
             if name in right.effects:
                 new = right.effects[name]
-                is_noise = old.good == new.good and _is_noise(old, left, right)
+                is_noise = old.good == new.good and (old.reads_samples or _is_noise(old, left, right))
                 effects.append(EffectPair(label=name, version=label, a=old, b=new, is_noise=is_noise))
     return effects
 

@@ -1,6 +1,7 @@
 """Decide which stages have a chart, and which attempts it shows."""
 
 from lab.report.analysis import Analysis
+from lab.report.tables.pivot import list_claimed
 from lab.results.reading import Reading
 
 
@@ -9,6 +10,16 @@ def select_sampled(analysis: Analysis, stage: str) -> list[Reading]:
     attempts = analysis.group.tables[stage].attempts
     sampled = [attempt for attempt in attempts if analysis.stages[stage].has_samples(attempt.observation)]
     return sorted(sampled, key=lambda attempt: attempt.cell.changes)
+
+
+def describe_cpu_caveat(analysis: Analysis) -> list[str]:
+    """Return a sentence if a claim reads samples of CPU usage that were taken under User-Mode Linux."""
+    stages = [stage for stage in analysis.measured_stages if select_sampled(analysis, stage)]
+    reads_usage = any({"cores", "throttled_share"} & list_claimed(analysis, stage) for stage in stages)
+    is_user_mode = analysis.group.facts.get("engine") == "user-mode"
+    return (
+        ["CPU usage and throttling are unrepresentative under User-Mode Linux"] if reads_usage and is_user_mode else []
+    )
 
 
 def has_chart_file(analysis: Analysis, stage: str) -> bool:

@@ -29,7 +29,7 @@ from lab.report.summary.blocks import (
     TextTable,
 )
 from lab.report.summary.chart_files import list_charted_stages
-from lab.report.summary.charted import has_chart_file, select_sampled
+from lab.report.summary.charted import describe_cpu_caveat, has_chart_file, select_sampled
 from lab.report.summary.effects import build_effects, split_cells
 from lab.report.summary.method import lay_out_method, lay_out_prediction
 from lab.report.summary.runs import describe_newest_run, describe_reference
@@ -157,6 +157,7 @@ def _lay_out_overview(
         yield Paragraph(reproduced, "comparison")
     yield from _say([article.describe_other_pods(analysis.stages_with_other_pods)])
     yield from effects or verdicts
+    yield from _say(describe_cpu_caveat(analysis))
     yield from _list(further_kinds)
     if effects and not is_collapsed:
         yield from verdicts

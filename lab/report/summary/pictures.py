@@ -20,7 +20,7 @@ from lab.core.markdown import strip_markup
 from lab.core.texts import printable
 from lab.report.analysis import OUTDATED_NOTE, Analysis
 from lab.report.summary.blocks import Effects
-from lab.report.summary.charted import get_title, select_sampled
+from lab.report.summary.charted import describe_cpu_caveat, get_title, select_sampled
 from lab.report.summary.effects import build_effects, list_rows, split_cells
 from lab.report.tables.grids import PAGE, Grid, fit_grid, split
 from lab.report.tables.pivot import build_grids, list_claimed
@@ -91,7 +91,7 @@ def draw(analysis: Analysis, subject: StageTable | Effects, width: int = WIDE, t
         figure.suptitle(title, fontweight="bold")
     gates = explain_gates(analysis.group.cells)
     if isinstance(subject, Effects):
-        size = _draw_tables(figure.add_subplot(), [_to_grid(subject)], gates)
+        size = _draw_tables(figure.add_subplot(), [_to_grid(subject)], [*gates, *describe_cpu_caveat(analysis)])
     elif sampled := select_sampled(analysis, subject.stage):
         size = _draw_samples(figure, sampled, analysis, width)
     elif analysis.stages[subject.stage].chart:

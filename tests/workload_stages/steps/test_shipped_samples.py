@@ -3,12 +3,15 @@
 import csv
 import shutil
 
+import pytest
+
 from lab.cli.main import main
 from lab.core.model import EXIT_OK
 from lab.results.store import Store
 from tests.conftest import ROOT
 
 EXPERIMENT = ROOT / "experiments/shrink-cache"
+FIRST_EFFECT = "steps['shrink cache'].pods['cache'].containers['main'].memory_max"
 
 
 def test_each_version_has_three_repetitions():
@@ -34,3 +37,29 @@ def test_the_summary_gets_the_chart(tmp_path):
 
     assert "![Memory and CPU over time](steps.svg)" in (folder / "results/summary.md").read_text()
     assert (folder / "results/steps.svg").read_text().count("<!-- Memory (MiB) -->") == 4
+
+
+def copy_with_effect(tmp_path, show):
+    folder = shutil.copytree(EXPERIMENT, tmp_path / "copy")
+    claims = folder / "CLAIM.md"
+    claims.write_text(claims.read_text().replace(f"show: {FIRST_EFFECT}", f"show: {show}"))
+    return folder
+
+
+def test_an_effect_of_cpu_samples_is_marked_under_user_mode_linux(tmp_path):
+    caveat = "CPU usage and throttling are unrepresentative"
+    folder = copy_with_effect(tmp_path, "max(steps['after'].pods['cache'].samples.cores)")
+    assert caveat not in (folder / "results/summary.md").read_text()
+
+    assert main(["summary", str(folder)]) == EXIT_OK
+
+    assert caveat in (folder / "results/summary.md").read_text().partition("## Prediction")[0]
+
+
+@pytest.mark.parametrize(("flags", "is_listed"), [([], False), (["--verbose"], True)])
+def test_a_diff_takes_an_effect_of_samples_for_noise(tmp_path, capfd, flags, is_listed):
+    folder = copy_with_effect(tmp_path, "steps['start'].pods['heap'].samples.working_set")
+
+    assert main(["diff", "1.36", "1.37", "--experiment", str(folder), *flags]) == EXIT_OK
+
+    assert ("What happens" in capfd.readouterr().out) == is_listed
