@@ -45,7 +45,7 @@ def write_experiment(folder: Path) -> None:
 def main(folder: Path) -> None:
     write_experiment(folder)
     subprocess.run(["lab", "run", folder, "--quick", "--versions=1.37", "--provider=local"], check=True)
-    (attempt,) = Store(folder / "results").attempts()
+    (attempt,) = Store(folder / "results/_smoke").attempts()
     raw = attempt.raw()
     for position, size in enumerate(SIZES):
         texts = [raw[f"{2 * position + number}-samples.jsonl"] for number in (1, 2)]
