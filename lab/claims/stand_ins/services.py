@@ -43,9 +43,18 @@ def list_additions(written: Written, moments: Sequence[Moment]) -> Iterator[Addi
                 is_configured = has_failed and f"{client}/{container}" in service.clients
                 if is_configured or host_names.names_service(text, *place, is_local=is_local):
                     yield moment.doubt(decision, [client])
-            # The name of a headless Service resolves to all of its pods, so even a success can differ.
-            elif service.is_headless and "" in host_names.find_service_hosts(command, *place, is_local=is_local):
-                yield moment.doubt(decision, [client])
+            elif service.is_headless:
+                members = host_names.find_service_hosts(command, *place, is_local=is_local)
+                if any(map(_includes_further_replicas, members)):
+                    yield moment.doubt(decision, [client])
+
+
+def _includes_further_replicas(member: str) -> bool:
+    """Return whether even a successful command can differ, because it names a pod that the lab does not run.
+
+    The name of a headless Service resolves to all of its pods. ``db-1`` and ``db-$i`` can be further replicas.
+    """
+    return not member or bool(re.search(r"-(\$|[1-9]\d*$)", member))
 
 
 def _read_command(moment: Moment, client: str) -> tuple[str, str]:

@@ -65,9 +65,16 @@ def test_missing_replicas_decide_a_failed_command_that_names_their_service(ask, 
 
 
 @pytest.mark.parametrize(
-    ("command", "is_decided"), [("nslookup shop", True), ("nslookup shop-0.shop", False), ("cat /etc/shop", False)]
+    ("command", "is_decided"),
+    [
+        ("nslookup shop", True),
+        ("nslookup shop-0.shop", False),
+        ("wget http://shop-1.shop/; echo code=$?", True),
+        ("for i in 0 1; do wget -O- http://shop-$i.shop/; done | wc -l", True),
+        ("cat /etc/shop", False),
+    ],
 )
-def test_a_success_is_decided_only_by_the_own_name_of_a_headless_service(ask, command, is_decided):
+def test_a_success_is_decided_only_if_it_names_further_replicas_of_a_headless_service(ask, command, is_decided):
     assert bool(ask(command, fails=False, service=HEADLESS)) == is_decided
 
 
