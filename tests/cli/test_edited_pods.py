@@ -138,6 +138,7 @@ def test_an_edit_marks_exactly_the_stages_whose_inputs_changed_and_the_advice_le
 
     apply(edit.replacements, edit.file)
     clone.commit_claims()
+    lab(clone, "summary")
     texts = read_reports(clone)
     pictures = draw_pictures(clone)
 

@@ -151,7 +151,7 @@ def test_defaulting_twice_changes_nothing(drawn, pod_level):
 def test_generated_pods_cover_every_shape_and_class_and_distinguish_all_behaviours():
     counted: Counter[object] = Counter()
 
-    @hypothesis.settings(max_examples=300, database=None)
+    @hypothesis.settings(max_examples=1000, database=None)
     @given(pods())
     def count(drawn):
         classes = dict(zip(Behaviour, every_class(drawn.spec, ranges_of(drawn)), strict=True))

@@ -18,7 +18,7 @@ def check_full_list(rows, lines):
             details.add(line.text)
     anywhere = set().union(*by_pod.values())
     for row in rows:
-        old, new = format_sides(row["a"], row["b"], row["unit"])
+        old, new = format_sides(row["a"], row["b"], row["unit"], row["quantity"].rpartition(": ")[2])
         expected = printable(f"{row['quantity']}: {old} → {new}")
         assert expected in (by_pod[row["pod"]] if row["pod"] else anywhere)
 
