@@ -169,7 +169,8 @@ def test_a_patch(plain, open_stage, name, form):
 def test_a_template_of_a_pod(plain, kubectl, open_stage, name):
     template = write_pod(name).replace("metadata:\n", "metadata:\n  namespace: lab\n", 1)
     (expected,) = ask_kubectl(plain, template)
-    files = {"own.j2": f"{{% raw %}}{template}{{% endraw %}}", "cases.toml": f'[cases.{name}]\ntemplate = "own.j2"\n'}
+    cases = f'cases.{name}.template = "own.j2"\nstages.class.pods = ["{name}"]\n'
+    files = {"own.j2": f"{{% raw %}}{template}{{% endraw %}}", "cases.toml": cases}
     ctx, _ = open_stage(kubectl, "class", files)
     assert ctx.create_pods([name]) == {}
     assert select_values(read_stored(plain, "pods", name)) == select_values(expected)
