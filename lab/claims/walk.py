@@ -188,9 +188,10 @@ class Walk:
         self._compare_lists(keys + lists)
 
     def _record_search(self, containers: _Options, item: str, first_read: int) -> None:
-        """Note that the lists which were read since ``first_read`` are only searched for one text."""
+        """Note that the lists and API messages which were read since ``first_read`` are only searched for one text."""
         parts = [option for option in containers if isinstance(option, _Part) and not option.is_head]
         lists = [Read.locate(part.keys) for part in parts if part.depth == 1 or isinstance(part.shape, Choices)]
+        lists += [read for part in parts if (read := Read.locate(part.keys)).value == "step.message"]
         recent = self.reads[first_read:]
         self.reads[first_read:] = [replace(read, item=item) if read in lists else read for read in recent]
 

@@ -25,7 +25,7 @@ class Read:
     pod: str | None = None
     container: str | None = None
     item: str | None = None
-    """The text that the claim looks for in this list, or what it reads of this cgroup, node or set of samples."""
+    """The text that the claim looks for in this list or message, or what it reads of this cgroup, node or samples."""
     is_counted: bool = False
     """Whether the claim asks how many or which pods this list has, and not only for their order."""
     length: int = 0

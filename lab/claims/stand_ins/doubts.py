@@ -138,7 +138,7 @@ def _list_decided(addition: Addition, source: Read, state: ClusterState | None) 
         return []
     if addition.steps is not None and source.step not in (None, *addition.steps):
         return []
-    if source.item is not None and source.item == addition.spared_item:
+    if source.item is not None and addition.spares(source.item):
         return []
     pods = [pod for pod in addition.pods if source.may_be_of(pod)]
     if addition.needs_node and state:

@@ -123,7 +123,7 @@ def _rename_samples(read: Read) -> Read:
 def _name_subject(read: Read) -> Read:
     """Return a search for ``web`` or ``web/app`` in a list of pods as a value of that pod."""
     text = read.item or (read.pod if read.is_counted else None)
-    if read.is_of_pod or text is None:
+    if read.is_of_pod or text is None or read.value in values.ANSWER:
         return read
     container = text.rpartition("/")[2] if read.name == "killed_containers" and "/" in text else None
     return replace(read, pod=name_pod(text, [read]), container=container, item=None, is_counted=True)

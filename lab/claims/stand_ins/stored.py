@@ -35,11 +35,18 @@ def find_stand_in_doubts(
 
     ``possible`` has all that the claim may read. ``claimed`` are the stages that CLAIM.md has claims for.
     """
-    reads = [*judgement.reads, *_select_counted(possible, judgement.reads)]
+    reads = [searched for read in judgement.reads for searched in _add_searched_texts(read, possible)]
+    reads += _select_counted(possible, judgement.reads)
     # That a pod has failed stays a fact after a controller would have replaced it. That it does not run is none.
     if FAILED in list_words(replace(claim, falsify="False")):
         reads = [replace(read, item=FAILED) if read.value == "pod.phase" else read for read in reads]
     return explain(stand_ins.find_doubts(reads), stand_ins, claimed)
+
+
+def _add_searched_texts(read: Read, possible: Sequence[Read]) -> list[Read]:
+    """Return a read of a step's message once for each text that the claim looks for in that message."""
+    uses = [use for use in possible if use.value == read.value == "step.message" and use.step in (None, read.step)]
+    return [replace(read, item=use.item) for use in uses] or [read]
 
 
 def _select_counted(possible: Sequence[Read], reads: Sequence[Read]) -> list[Read]:

@@ -125,7 +125,7 @@ def _decide(name: str, rule: Rule, moment: Moment, *, is_first: bool) -> Additio
     if name in (get_mapping(moment.step, action).get("pod") for action in ("exec", "patch", "resize")) and not is_first:
         decided |= values.ANSWER
     addition = moment.doubt(Decision(values=decided, action=rule.text, remedy=KEEP_A_CLUSTER), [name])
-    return replace(addition, spared_item=FAILED) if follows_end else addition
+    return replace(addition, spares=lambda phase: phase == FAILED) if follows_end else addition
 
 
 def _doubt_refusals(name: str, rule: Rule, written: Written, moment: Moment) -> Addition:

@@ -32,8 +32,8 @@ class Addition:
     """Whether it is the article's quota, which is no stand-in if the user has asked for it."""
     needs_node: bool = False
     """Whether it affects only the pods that the kubelet has admitted."""
-    spared_item: str | None = None
-    """A text for which a claim may test the affected values, such as the phase ``Failed``."""
+    spares: Callable[[str], bool] = lambda text: False
+    """Whether a claim may test the affected values for a text, such as the phase ``Failed``."""
     evictions: int = 0
     """The number of pods that are evicted because the lab fills the node's memory on purpose.
 

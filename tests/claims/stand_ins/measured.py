@@ -45,6 +45,8 @@ def explain(folder, expression, objects, cases, *, pod_fields=(), **state_fields
         states[step] = replace(state, pods=pods, **state_fields)
     claim = Claim(id="c", stage="steps", title="T", when="True", predict=expression, falsify="False", line=1)
     reads = Walk(claim, STAGE.record.describe({})).reads
-    held = Judgement(claim="c", claim_digest="", verdict=Verdict.HELD, reason="", reads=tuple(reads))
+    # An evaluation does not record what it has looked for in a text.
+    evaluated = [replace(read, item=None) if read.name == "message" else read for read in reads]
+    held = Judgement(claim="c", claim_digest="", verdict=Verdict.HELD, reason="", reads=tuple(evaluated))
     stand_ins = replace(planned, read_states=lambda: states)
     return describe_doubts(find_stand_in_doubts(held, claim, reads, stand_ins, ["steps"]))

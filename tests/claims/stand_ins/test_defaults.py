@@ -57,3 +57,43 @@ def test_the_host_network_decides_a_warning_that_lists_nothing_else(tmp_path, li
 
     assert "gives web the node's network" in reason if is_decided else reason == ""
     assert explain(tmp_path, "steps.b.answer == 'accepted'", objects, cases, message=message) == ""
+
+
+@pytest.mark.parametrize(
+    ("expression", "is_decided"),
+    [
+        ("'host namespaces' not in steps.b.message", True),
+        ("'web: privileged' in steps.b.message", True),
+        ("len(steps.b.message) > 9", True),
+        ("'privileged' in steps.b.message and steps.b.message != ''", True),
+        ("all('host' not in steps[name].message for name in ['a', 'b'])", True),
+        ("'privileged' in steps.b.message and 'hostPath' not in steps.b.message", False),
+    ],
+)
+def test_the_host_network_decides_only_its_part_of_a_longer_warning(tmp_path, expression, is_decided):
+    cases = format_steps('apply = "web"', LABEL)
+    message = f"namespace/lab patched {HEADING} Warning: web: host namespaces, privileged"
+
+    reason = explain(tmp_path, expression, [build_pod()], cases, message=message)
+
+    assert ("gives web the node's network" in reason) == is_decided
+
+
+@pytest.mark.parametrize(
+    ("level", "text", "is_decided"),
+    [
+        ("baseline", "hostPath", True),
+        ("baseline", "violate", True),
+        ("restricted", "restricted volume types", True),
+        ("baseline", "privileged", False),
+        ("privileged", "hostPath", False),
+    ],
+)
+def test_a_removed_host_path_decides_what_the_warning_lacks(tmp_path, level, text, is_decided):
+    pod = build_pod(volumes=[{"name": "logs", "hostPath": {"path": "/var/log"}}])
+    labels = f'{{ metadata = {{ labels = {{ "pod-security.kubernetes.io/enforce" = "{level}" }} }} }}'
+    cases = format_steps('apply = "web"', LABEL.replace("{}", labels))
+
+    reason = explain(tmp_path, f"'{text}' in steps.b.message", [pod], cases, message="namespace/lab patched")
+
+    assert ("removes the host paths or host ports of web" in reason) == is_decided
