@@ -86,7 +86,7 @@ def _iter_logged_needs(
 ) -> Iterator[StandIn]:
     """Quote the last line in which a failing container has missed a host, and the same for the API server."""
     names = dict.fromkeys(item.container for item in seen.indications if item.container) or pod.containers
-    newest_first = [(name, line) for name in names for line in reversed(pod.containers[name].tail or ())]
+    newest_first = [(name, line) for name in names for line in reversed(pod.containers[name].known_lines)]
     log = list(dict.fromkeys(newest_first))
     for name, line in log:
         if host_names.FAILED_LOOKUP.search(line) and not _names_running_pod(line, workload, others):

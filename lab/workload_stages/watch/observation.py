@@ -65,11 +65,18 @@ class WatchedContainer(ContainerRecord):
     usage: Usage = Usage()
     log: ContainerLog | None = None
     tail: Sequence[str] | None = None
+    matches: Sequence[str] = ()
+    """The lines of its whole log that `lab try` has searched for, such as a failed name lookup."""
     sources: Mapping[str, RawLine] = field(default_factory=dict)
     restart_policy: str = "Always"
     open_probes: Sequence[OpenProbe] = ()
     cores: float | None = None
     """Its average CPU usage while its instances ran."""
+
+    @property
+    def known_lines(self) -> list[str]:
+        """The lines of its log that the lab has read, the newest last."""
+        return [*self.matches, *(self.tail or ())]
 
     def locate(self, name: str) -> RawLine:
         return self.usage.source if name == "oom_kills" else self.sources.get(name, "")

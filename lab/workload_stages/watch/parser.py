@@ -46,6 +46,8 @@ from lab.workload_stages.watch.history import History
 from lab.workload_stages.watch.observation import ContainerPhase, Usage, Watched, WatchedContainer, WatchedPod
 from lab.workload_stages.watch.probes import Life, OpenProbe, ProbeState, find_open_probes
 
+MATCHES_FILE = "matches-1.jsonl"
+"""The output of pod_log_search.py. Only `lab try` runs that script, and it has one window."""
 LEAST_RUN_S = 2.0
 """A container that ran for less has no average CPU usage."""
 _ROUTINE_EVENTS = ("MissingClusterDNS", "FailedScheduling", "BackOff", "Failed", "Unhealthy")
@@ -118,6 +120,7 @@ class _Window:
         self._reader = TextReader.from_raw(raw)
         pods_file = f"pods-{number}.json"
         self._records = add_sources(parse_records(raw[file], "pod-watch"), file)
+        self._matches = parse_records(raw[MATCHES_FILE], "pod-log-search") if MATCHES_FILE in raw else []
         self._api_events = parse_api_events(raw[f"events-{number}.json"])
         self._warnings = [event for event in self._api_events if event.is_warning]
         cgroups = [record for record in self._select("cgroup") if record.get("id")]
@@ -295,6 +298,7 @@ class _Window:
         instance = instances[0] if instances else None
         run = _read_run(instance) if instance else None
         usage = self._read_usage(pod, container.spec, (restarts or 0) + 1)
+        matches = [record for record in filter_by_kind(self._matches, "log") if record["id"] == instance_id]
         log = None
         if instance:
             log = ContainerLog.from_records(self._select("log", id=instance_id), self._reader, instance["source"])
@@ -311,6 +315,7 @@ class _Window:
             usage=usage,
             log=log,
             tail=log.tail if log else None,
+            matches=[self._reader.read_message(record["text"]) for record in matches],
             status=status,
             sources=self._locate_values(pod, container, instance, termination),
             events=_add_counted_kill(pod, container.name, events, usage),

@@ -102,10 +102,10 @@ def list_remarks(pod: WatchedPod) -> list[str]:
             remarks += [f"{name} is probed on port {port}, but the pod listened only on {listening}" for port in closed]
         elif _was_killed_while_starting(pod, container) and not container.starvation:
             remarks.append(f"{name} failed its readiness probe until its liveness probe killed it: {SLOW_START}")
-        if any(map(FAILED_LOOKUP.search, container.tail or ())):
+        if any(map(FAILED_LOOKUP.search, container.known_lines)):
             cause = ONLY_OWN_NAMES if pod.has_services else "the node has no Services or DNS"
             remarks.append(f"{name} logged a failed name lookup: {cause}")
-        if pod.has_trouble and any(map(API_SERVER.search, container.tail or ())):
+        if pod.has_trouble and any(map(API_SERVER.search, container.known_lines)):
             remarks.append(f"{name} logged the address of the API server, which pods with real images cannot reach")
     if pod.has_trouble and not pod.problem:
         remarks += pod.warnings

@@ -12,6 +12,7 @@ from lab.experiment.model import Experiment
 from lab.experiment.substitution.real_rows import VOLUME_STATS
 from lab.kubernetes.client.status import NOT_CREATED, Status
 from lab.manifest.workloads import Workload, get_mapping
+from lab.parsers.host_names import API_SERVER, FAILED_LOOKUP
 from lab.parsers.starvation import LOAD_FILE
 from lab.preparation.masks.masked_output import mask_output, mask_text
 from lab.rules.quantities import parse_memory_bytes
@@ -19,6 +20,7 @@ from lab.stages.common.collecting.context import StageContext
 from lab.stages.common.contract import Options, Stage
 from lab.workload_stages.watch import collect as watch
 from lab.workload_stages.watch import shutdown
+from lab.workload_stages.watch.parser import MATCHES_FILE
 from lab.workload_stages.watch.stage import STAGE as WATCH
 from lab.workload_stages.watch.stage import WINDOW_OVERHEAD_S
 from labtools.tryout import extension, rounds, storage
@@ -33,6 +35,7 @@ from labtools.tryout.rounds import POD_LEVEL
 NODE_OVERHEAD_MIB = 512
 """The memory of the kubelet, containerd and the kernel, which the node does not reserve."""
 TYPICAL_ROUNDS = 3
+SEARCH_SCRIPT = "pod_log_search.py"
 
 
 class EarlyEnd:
@@ -74,6 +77,9 @@ def collect_samples(ctx: StageContext, extend: watch.Extend | None = None) -> No
     with rounds.sample_memory(ctx):
         watch.collect(ctx, extend=extend)
     ctx.save(storage.FILE, storage.read_log(ctx))
+    # A stack trace can push the cause of a failure out of the tail of a log.
+    pattern = f"{FAILED_LOOKUP.pattern}|{API_SERVER.pattern}"
+    mask_output(ctx).save(MATCHES_FILE, ctx.script(SEARCH_SCRIPT, pattern, repeatable=True).stdout)
 
 
 def build_extended_stage(workloads: Sequence[Workload]) -> Stage:
@@ -199,7 +205,7 @@ def _list_limit_ranges(experiment: Experiment, namespace: str) -> list[JSON]:
 
 SAMPLING_STAGE: Stage = replace(
     WATCH,
-    scripts=(*WATCH.scripts, rounds.SCRIPT),
+    scripts=(*WATCH.scripts, rounds.SCRIPT, SEARCH_SCRIPT),
     collect=collect_samples,
     params=lambda options: {**WATCH.params(options), VOLUME_STATS.id: True},
 )

@@ -148,6 +148,20 @@ def test_only_a_line_of_the_log_blames_a_host_or_the_api_server(tmp_path, line, 
     assert list_causes(workloads, line, cause=Cause.START_ERROR) == []
 
 
+@pytest.mark.parametrize("is_own", [True, False])
+def test_a_failed_lookup_counts_even_before_the_tail_of_the_log(is_own):
+    records = map(json.loads, RAW["watch-1.jsonl"].splitlines())
+    instances = [record["id"] for record in records if record["kind"] == "instance"] if is_own else ["other"]
+    lookups = [{"kind": "log", "id": instance, "text": "bad address 'orders'"} for instance in instances]
+    output = [{"kind": "start", "program": "pod-log-search", "version": 1}, *lookups, {"kind": "end"}]
+    pod = read_pod(ERROR_EXIT, RAW | {"matches-1.jsonl": "\n".join(map(json.dumps, output))})
+    seen = Assessment(Outcome.FAILED, (Indication(Cause.ERROR_EXIT, "app"),))
+
+    causes = [item.cause for item in list_deciding(pod, seen, WORKLOADS[ERROR_EXIT], [])]
+
+    assert causes == ["container app could not find a host: \"bad address 'orders'\""] * is_own
+
+
 def test_the_hosts_that_a_failed_pod_names_stay_a_remark(show):
     code, screen = show(ERROR_EXIT, {"hosts": ["docs.example.com"]})
     assert (code, "Services and DNS (docs.example.com)" in screen) == (1, True)
