@@ -46,7 +46,8 @@ def explain_error(error: str, root: str, references: References, *, has_download
     error = _POINTER.sub("", error)
     error = _ID_STRUCTURE.sub(r"\1 \2", error)
     texts = {file: read_if_possible(file) for file in references.files}
-    if not has_downloads and not any(map(redaction.mentions_secret, texts.values())):
+    # A download or a chart can make a Secret of any value.
+    if not has_downloads and not references.charts and not any(map(redaction.mentions_secret, texts.values())):
         return redaction.redact(error)
     addresses = [*references.remotes, *(str(chart.settings.get("repo")) for chart in references.charts)]
     private = []
