@@ -23,7 +23,7 @@ lazy from labtools.external.programs import ToolFailure, ToolResult
 lazy from labtools.helm.dependencies import ChartDownloader
 lazy from labtools.reader.fits import rate_fits
 
-_TRIAL_VALUES = re.compile(r"ci/|example|test|.*[._-](?:example|sample)\.\w+$")
+_TRIAL_VALUES = re.compile(r"ci/|docs?/|example|test|.*[._-](?:example|sample)\.\w+$")
 """Values that only try a chart out, such as ``ci/a.yaml`` or ``values.example.yaml``."""
 
 

@@ -11,6 +11,7 @@ from labtools.unjudged.account import InputAccount
 from labtools.unjudged.exclusions import Exclusions
 from labtools.unjudged.gaps import Gap, Unjudged
 from labtools.unjudged.unevaluated import (
+    SHOWN,
     format_count,
     format_groups,
     format_omissions,
@@ -47,11 +48,13 @@ def show_summary(account: InputAccount, entries: Collection[Unjudged], *, follow
     show_problems(problem for problem in account.problems if problem.gap is not Gap.NO_OBJECT)
     if entries:
         console.show("Not evaluated (--details lists them):", "yellow")
-    for text, command in format_remedies(entries):
+    for text, commands in format_remedies(entries):
         _show_wrapped(text, "  ")
-        if command:
+        for command in commands[:SHOWN]:
             # The first half of a wrapped command can be a command with another answer.
             console.show_line(f"    Use: {command}")
+        if commands[SHOWN:]:
+            console.show_line(f"    and {len(commands[SHOWN:])} more (--details)")
     _show_wrapped(format_omissions(account))
 
 

@@ -50,15 +50,16 @@ def format_omissions(account: InputAccount) -> str:
     return " ".join(sentences)
 
 
-def format_remedies(entries: Iterable[Unjudged]) -> Iterator[tuple[str, str]]:
-    """Yield a text for each reason, with the number of its entries and the first file, and the command to use."""
+def format_remedies(entries: Iterable[Unjudged]) -> Iterator[tuple[str, list[str]]]:
+    """Yield a text for each reason, with the number of its entries and the first file, and the commands to use."""
     for words, members in _group_by_reason(entries).items():
         first = min(members, key=lambda entry: entry.file)
         remedy = _state_remedy(words)
         files = name_files((entry.file for entry in members), 1)
         error = f": {printable(first.error).rstrip('.')}" if first.chart and first.error and len(members) == 1 else ""
         text = f"{count_nouns(members)} ({files}): {words.state_reason(members)}{error}. {remedy}"
-        yield text.rstrip(), "" if remedy else printable(first.command)
+        commands = sorted({printable(entry.command) for entry in members if entry.command})
+        yield text.rstrip(), [] if remedy else commands
 
 
 def _state_remedy(words: Words) -> str:

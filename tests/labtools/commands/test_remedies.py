@@ -123,8 +123,9 @@ def test_templates_is_not_offered_for_the_helm_charts_of_a_kustomization():
     assert (code, SUPPLY in output, "--templates" in output) == (3, True, False)
 
 
-def test_an_example_of_values_that_does_not_render_fails_no_scan():
-    write(INCOMPLETE | {"in/shop/values-prod.yaml": "tag: a", "in/shop/values.example.yaml": "tag: ''"})
+@pytest.mark.parametrize("example", ["values.example.yaml", "docs/values.yaml"])
+def test_an_example_of_values_that_does_not_render_fails_no_scan(example):
+    write(INCOMPLETE | {"in/shop/values-prod.yaml": "tag: a", f"in/shop/{example}": "tag: ''"})
     assert run("scan in --render")[0] == 0
 
     write({"in/shop/values-eu.example.com.yaml": "tag: ''"})
@@ -137,6 +138,14 @@ def test_unplaced_values_with_an_empty_block_are_named_but_fail_no_scan():
     code, output = run("scan in --render --strict")
 
     assert (code, "Use: lab scan in/shop -f in/envs/eu/a.yaml\n" in output, "envs/us" in output) == (0, True, False)
+
+
+def test_each_values_file_outside_a_chart_gets_its_command():
+    write(chart("in/shop", web=TAKES_FIELDS) | {"in/envs/eu/a.yaml": BLOCK, "in/envs/us/a.yaml": BLOCK})
+
+    commands = re.findall("Use: (.*)", run("scan in --render")[1])
+
+    assert commands == [f"lab scan in/shop -f in/envs/{region}/a.yaml" for region in ("eu", "us")]
 
 
 PASSWORD = "db: {password: ZZprodPw9}"
@@ -153,6 +162,14 @@ LEAKS = {
     ),
     "anchor": ({"values-prod.yaml": "db:\n  password: *ZZprodPw9"}, "unknown anchor"),
 }
+
+
+def test_an_error_hides_the_inline_values_of_a_kustomization():
+    write(chart("in/charts/web", web=CLEAN) | {f"in/{K}": f"helmCharts: [{{name: web, valuesInline: {{{PASSWORD}}}}}]"})
+
+    output = " ".join(run("scan in --render")[1].split())
+
+    assert ("must specify --enable-helm" in output, "ZZ" in output) == (True, False)
 
 
 @pytest.mark.parametrize(("files", "shown"), LEAKS.values(), ids=LEAKS)
