@@ -16,7 +16,7 @@ steps = [
   { name = "start", apply = ["steady", "victim"] },
   { name = "kill", apply = "hungry", until = "killed 1" },
   { name = "restart", restart = "kubelet" },
-  { name = "press", press = { available = "1200Mi" }, until = "evicted 1" },
+  { name = "press", press = { available = "900Mi" }, until = "evicted 1" },
 ]
 """
 CLAIM = """
