@@ -90,7 +90,7 @@ class SettleWatch:
 
 
 def _find_refused_resizes(pods: Mapping[str, JSON]) -> dict[str, Stuck]:
-    """Return the kubelet's error for the current resize of each pod. It tries again only about once a minute."""
+    """Return the kubelet's error for the current resize of each pod. It tries again only after 10 to 15 seconds."""
     refused = {}
     for name, pod in pods.items():
         condition = read_status(pod).find("PodResizeInProgress")
