@@ -47,7 +47,7 @@ def _list_sources(name: str, experiment: Experiment) -> list[str]:
     dry_runs = [f"../{experiment.get_settings('dry-run').manifest}"] if experiment.dry_runs else []
     if key == "[stages.dry-run]":
         return dry_runs or [CASES]
-    if name in (placement.STAMP_KEY, placement.PLACES_KEY):
+    if name in placement.MANIFEST_KEYS:
         return [*manifests, *dry_runs, *({CASES} & experiment.source_files.keys())]
     if case is None:
         return [CASES]

@@ -22,6 +22,7 @@ from lab.results.reading import read
 from lab.results.store import ARCHIVES, FROZEN_REVISION, REVISION, SOURCES, Store
 from lab.runner import dask_workers
 from lab.stages import by_name
+from lab.stages.common.admissions.placement import SAME_NAME_KEY
 from lab.stages.common.contract import Options
 from tests.helpers.captures import ROOT
 from tests.helpers.images import build_image
@@ -87,6 +88,50 @@ def test_only_an_earlier_release_may_lack_the_namespaces_of_its_dry_runs(make_la
     difference = compare_with_today(attempt, identify(attempt, lab.experiment), lab.experiment)
 
     assert (difference.inputs if is_edit else difference.release) == ("namespace of each manifest",)
+
+
+def write_ranges(folder, *namespaces, names=("defaults", "defaults")):
+    """Write two LimitRanges that differ in their default, and a pod beside the first of the sorted namespaces."""
+    ranges = [
+        LIMIT_RANGE
+        | {"metadata": {"name": name, "namespace": namespace} if namespace else {"name": name}}
+        | {"spec": {"limits": [{"type": "Container", "default": {"memory": memory}}]}}
+        for name, namespace, memory in zip(names, namespaces, ("64Mi", "128Mi"), strict=True)
+    ]
+    (folder / "manifests/ranges.yaml").write_text("\n---\n".join(map(json.dumps, ranges)))
+    write_pod(folder / "manifests/app.json", namespace="batch")
+    write_pod(folder / "dry-runs.json", namespace="batch")
+
+
+@pytest.mark.parametrize("stage", ["class", "dry-run"])
+@pytest.mark.parametrize("other", ["shop", ""])
+def test_it_is_an_edit_if_objects_of_one_name_exchange_their_namespaces(make_lab, tmp_path, stage, other):
+    write_ranges(tmp_path, other, "batch")
+    attempt = measure_today(make_lab(DRY_RUNS), by_name[stage])
+    write_ranges(tmp_path, "batch", other)
+    experiment = make_lab(DRY_RUNS).experiment
+
+    assert SAME_NAME_KEY in list_changes(attempt, experiment)
+    assert "ranges.yaml" in name_edits([SAME_NAME_KEY], [attempt], experiment)
+
+
+@pytest.mark.parametrize("stage", ["class", "dry-run"])
+def test_an_earlier_attempt_with_objects_of_one_name_is_of_another_release(make_lab, tmp_path, stage):
+    write_ranges(tmp_path, "shop", "batch")
+    lab = make_lab(DRY_RUNS)
+    inputs = dict(lab.compute_stamp(by_name[stage], NEW, Options()).inputs)
+    del inputs[SAME_NAME_KEY]
+    extra = {SOURCES: lab.experiment.source_digest, REVISION: FROZEN_REVISION, ARCHIVES: {}}
+    attempt = measure(lab, stage=by_name[stage], stamp=Stamp(inputs=inputs), extra=extra)
+
+    difference = compare_with_today(attempt, identify(attempt, lab.experiment), lab.experiment)
+
+    assert (difference.inputs, difference.release) == ((), (SAME_NAME_KEY,))
+
+
+def test_objects_with_different_names_add_nothing_to_the_stamp(make_lab, tmp_path):
+    write_ranges(tmp_path, "shop", "batch", names=("small", "large"))
+    assert SAME_NAME_KEY not in by_name["class"].hash_inputs(make_lab(DRY_RUNS).experiment)
 
 
 def test_a_run_submits_the_dry_runs_with_which_it_started(make_lab, tmp_path):

@@ -10,7 +10,7 @@ from lab.experiment.model import Experiment
 from lab.experiment.templates import TEMPLATES
 from lab.results import recorded
 from lab.results.store import ARCHIVES, FROZEN_REVISION, REVISION, SOURCES, Attempt
-from lab.stages.common.admissions.placement import PLACES_KEY
+from lab.stages.common.admissions.placement import PLACES_KEY, SAME_NAME_KEY
 from lab.stages.common.admissions.records import ADMISSION_PREFIX
 
 _ARTICLE_STAGES = ("class", "kernel", "quota", "cpu", "eviction", "eviction-priority")
@@ -66,17 +66,20 @@ def list_unwritten_keys(attempt: Attempt) -> frozenset[str]:
 
 
 def list_unprovable_keys(attempt: Attempt, experiment: Experiment) -> frozenset[str]:
-    """Return the keys that release 0.22 added to stamps, if an earlier attempt has no hash to judge them by.
+    """Return the keys that releases 0.22 and 0.23 added, if an earlier attempt has no hash to judge them by.
 
     They are those of the namespaces, and of the templates that only a step names. The hash of ``manifests/`` does not
     cover the file of the dry runs.
     """
-    is_earlier = ARCHIVES not in attempt.extra
-    if not is_earlier or (SOURCES in attempt.extra and attempt.stage != "dry-run"):
+    if SOURCES in attempt.extra and attempt.stage != "dry-run":
         return frozenset()
-    steps = experiment.steps if attempt.stage == "steps" else ()
-    names = {name for step in steps for name in step.list_cases() if name not in experiment.pods}
-    return frozenset({PLACES_KEY, *(f"manifest/{name}" for name in names)} - attempt.stamp.inputs.keys())
+    # An edit that repeats a name also changes a key that release 0.22 has.
+    keys = {SAME_NAME_KEY}
+    if ARCHIVES not in attempt.extra:
+        steps = experiment.steps if attempt.stage == "steps" else ()
+        names = {name for step in steps for name in step.list_cases() if name not in experiment.pods}
+        keys |= {PLACES_KEY, *(f"manifest/{name}" for name in names)}
+    return frozenset(keys - attempt.stamp.inputs.keys())
 
 
 def list_adapted_pods(attempt: Attempt, experiment: Experiment) -> list[str]:
