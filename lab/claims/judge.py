@@ -25,6 +25,8 @@ PAUSES = "pauses.json"
 """The raw file that exists if the run was paused during the stage. No value of such an attempt is valid."""
 VALID_STEPS = "valid-steps.txt"
 """The raw file with the number of steps that count. It exists if a component exited or the connection was lost."""
+CRASH = "crash.json"
+"""The raw file with the ``component`` that crashed during the steps, and the start of its goroutine ``dump``."""
 
 MALFORMED = (ArithmeticError, AttributeError, LookupError, RecursionError, TypeError, ValueError)
 """The errors that unexpected output causes in a parser, such as a list in place of an object."""

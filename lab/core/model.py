@@ -102,6 +102,15 @@ class ComponentExit(NodeFault):
     """A component, such as the kubelet or the API server, no longer runs."""
 
 
+class ComponentCrash(ComponentExit):
+    """A component exited with a Go panic or fatal error that names no fault of the node. ``dump`` is its start."""
+
+    def __init__(self, message: str, component: str, dump: str) -> None:
+        super().__init__(message)
+        self.component = component
+        self.dump = dump
+
+
 class ComponentRefusal(ComponentExit):
     """A component exited with an ``error`` of its own that names no fault of the node, as for an invalid setting."""
 

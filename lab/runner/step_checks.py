@@ -8,7 +8,7 @@ as an experiment that has only those three.
 import logging
 from collections.abc import Callable
 
-from lab.core.model import ComponentExit, NodeError, TransportError
+from lab.core.model import ComponentCrash, ComponentExit, NodeError, TransportError
 from lab.core.signals import has_received_signal
 from lab.experiment.model import Experiment
 from lab.kubernetes.contract import Cluster
@@ -22,33 +22,33 @@ class StepChecks:
     def __init__(self, cluster: Cluster, experiment: Experiment) -> None:
         self._cluster = cluster
         self._experiment = experiment
-        self._checked = 0
+        self.valid_steps = 0
 
     def check(self, check_monitor: Callable[[], None], number: int) -> None:
         """Check the node after a step. A fault that may pass, such as a foreign pod, does not end the stage."""
         try:
             self._cluster.check_node(self._experiment)
             check_monitor()
-        except TransportError:
+        except TransportError, ComponentCrash:
             raise
         except ComponentExit as error:
             # Unless a command of the experiment is restarting the component, the next step meets the same error.
             log.info("after step %d: %s", number, error)
         except NodeError as error:
             log.info("the node failed its check after step %d: %s", number, error)
-            self._checked = 0
+            self.valid_steps = 0
         else:
-            self._checked = number
+            self.valid_steps = number
 
-    def count_valid(self, error: BaseException) -> int:
-        """Return how many steps still count after the error that ended their stage.
+    def should_store(self, error: BaseException) -> bool:
+        """Return whether the steps are stored after the error that ended them.
 
-        None does after any fault other than the exit of a component or a lost connection. A full disk or the end of the
-        virtual machine can look like these.
+        A crash is always stored. Another exit of a component, or a lost connection, is stored if a step still counts.
+        A full disk or the end of the virtual machine can look like any of these.
         """
-        if not self._checked or not isinstance(error, ComponentExit | TransportError) or has_received_signal():
-            return 0
+        if not isinstance(error, ComponentExit | TransportError) or has_received_signal():
+            return False
+        if not self.valid_steps and not isinstance(error, ComponentCrash):
+            return False
         node = self._cluster.node
-        if node.explain_full_disk() or node.explain_exit():
-            return 0
-        return self._checked
+        return not (node.explain_full_disk() or node.explain_exit())

@@ -1,13 +1,15 @@
 """The steps before a component's exit or a lost connection count, but only with the evidence of a whole stage."""
 
+import json
 from dataclasses import replace
 from unittest.mock import Mock
 
 import pytest
 
+from lab.claims.judge import CRASH, VALID_STEPS
 from lab.claims.language import parse_claims
 from lab.core.blame import Blame
-from lab.core.model import ComponentExit, ConnectionLost, Interrupted, LabError, NodeFault, WaitTimeout
+from lab.core.model import ComponentCrash, ComponentExit, ConnectionLost, Interrupted, LabError, NodeFault, WaitTimeout
 from lab.nodes.contract import Node
 from lab.nodes.remote.host import RemoteHost
 from lab.results.reading import read
@@ -21,6 +23,7 @@ from tests.runner.fakes import lab, notes, plan  # noqa: F401
 
 RECORDED = Store(ROOT / "experiments/resize/results").attempts(stage="steps")[-1]
 EXIT = ComponentExit("kubelet was killed by SIGKILL")
+PANIC = ComponentCrash("kubelet exited: panic: nil map", "kubelet", "panic: nil map")
 LOST = ConnectionLost("had not returned after 5 minutes")
 PREDICTIONS = {
     "earlier": "steps['one limit'].answer == 'refused' and not steps['pods'].killed",
@@ -93,6 +96,26 @@ def test_only_the_earlier_steps_are_judged_and_the_stage_is_still_missing(scene,
     assert reading.blame is Blame.CONNECTION
 
 
+@pytest.mark.parametrize(("checks", "valid"), [([None, None], 2), ([None, PANIC], 1), ([PANIC], 0)])
+def test_a_crash_is_stored_with_its_record_even_in_the_first_step(scene, checks, valid):
+    scene.cluster.check_node.side_effect = checks
+
+    reading = scene.fail(PANIC)
+
+    assert json.loads(reading.raw()[CRASH]) == {"component": "kubelet", "dump": "panic: nil map"}
+    assert reading.raw()[VALID_STEPS] == f"{valid}\n"
+    assert reading.problem == str(PANIC)
+
+
+def test_another_exit_has_no_such_record(scene):
+    assert CRASH not in scene.fail(EXIT).raw()
+
+
+def test_another_exit_in_the_first_step_stores_nothing(scene):
+    scene.cluster.check_node.side_effect = EXIT
+    assert scene.fail(EXIT) is None
+
+
 def test_an_exit_may_first_show_as_a_timeout(scene):
     scene.cluster.check_node.side_effect = [None, None, EXIT]
     assert list_verdicts(scene.fail(WaitTimeout("no answer"))) == ONLY_EARLIER
@@ -110,9 +133,10 @@ def test_other_endings_discard_the_stage(scene, error):
 
 
 @pytest.mark.parametrize("cause", ["explain_exit", "explain_full_disk"])
-def test_a_fault_of_this_machine_discards_the_stage(scene, cause):
+@pytest.mark.parametrize("error", [LOST, PANIC])
+def test_a_fault_of_this_machine_discards_the_stage(scene, cause, error):
     scene.cluster.node = replace(scene.cluster.node, **{cause: lambda: "it ran out"})
-    assert scene.fail(LOST) is None
+    assert scene.fail(error) is None
 
 
 @pytest.mark.parametrize(("is_last", "is_stored"), [(True, False), (False, True)])

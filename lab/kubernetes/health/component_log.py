@@ -4,6 +4,8 @@ import re
 import signal
 from collections.abc import Sequence
 
+from lab.core.model import ComponentCrash, ComponentExit
+
 EXCERPT_LINES = 12
 CRASH = re.compile(r"^(panic: |fatal error: |SIG[A-Z]+: )")
 """The first line that the Go runtime prints before a goroutine dump."""
@@ -37,6 +39,13 @@ ADVICE_BY_PATTERN = {
 KILLED_ADVICE = "The OOM killer sends this signal: check the free memory and the kernel's log."
 
 
+def build_exit_error(component: str, log: str, exit_status: int | None = None) -> ComponentExit:
+    """Return the error for a component that has exited, which is a ComponentCrash if its log shows a crash."""
+    if dump := find_crash(log):
+        return ComponentCrash(f"{component} exited: {dump}", component, dump)
+    return ComponentExit(explain_exit(component, log, exit_status))
+
+
 def explain_exit(component: str, log: str, exit_status: int | None = None) -> str:
     """Return a message that opens with the cause. ``exit_status`` is negative after a signal, as in subprocess."""
     lines = select_last_start(log)
@@ -63,6 +72,16 @@ def explain_delay(component: str, log: str) -> str:
     if error := _find_last_entry(lines, ERROR_LINE):
         return f"{component} did not become ready. Its last error: {error}"
     return f"{component} did not become ready, and logged no error."
+
+
+def find_crash(log: str) -> str:
+    """Return the start of a goroutine dump; empty if there is none, or it is due to a setting or a faulty node."""
+    error = find_last_error(log)
+    if not CRASH.match(error) or error.startswith(CONFIG_PANIC):
+        return ""
+    if any(re.search(pattern, error, re.IGNORECASE) for pattern in NODE_ADVICE):
+        return ""
+    return error
 
 
 def find_refusal(log: str) -> str:

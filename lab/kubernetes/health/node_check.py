@@ -16,7 +16,14 @@ from lab.experiment.substitution.table import NO_SCHEDULER
 from lab.kubernetes.client.kubectl import Kubectl
 from lab.kubernetes.client.status import Status, read_status
 from lab.kubernetes.contract import advise_disk_thresholds
-from lab.kubernetes.health.component_log import explain_delay, explain_exit, find_last_error, find_refusal
+from lab.kubernetes.health.component_log import (
+    build_exit_error,
+    explain_delay,
+    explain_exit,
+    find_crash,
+    find_last_error,
+    find_refusal,
+)
 from lab.nodes import disk, journal
 from lab.nodes.host import Command, Deadline, Host
 
@@ -125,10 +132,15 @@ def start_units(host: Host, command: Command, units: Sequence[str]) -> str:
 def _build_exit_fault(host: Host, unit: str) -> ComponentExit:
     component = _name_component(unit)
     log = read_log(host, unit)
+    if find_crash(log):
+        return build_exit_error(component, log)
     message = explain_exit(component, log)
     if unit == "k3s" and "containerd" in message:
         command = Command(argv=("tail", "--lines=2000", K3S_CONTAINERD_LOG), repeatable=True, check=False)
-        if error := find_last_error(host.run(command).stdout):
+        containerd_log = host.run(command).stdout
+        if find_crash(containerd_log):
+            return build_exit_error("containerd", containerd_log)
+        if error := find_last_error(containerd_log):
             message += f"\nThe last error of its containerd: {error}"
     if refusal := find_refusal(log):
         return ComponentRefusal(message, component, refusal)

@@ -20,7 +20,6 @@ from lab.core.model import (
     GATED_COMPONENTS,
     Cell,
     CommandError,
-    ComponentExit,
     Environment,
     NodeError,
     NodeFault,
@@ -39,7 +38,7 @@ from lab.kubernetes.features.gates import (
     read_known_gates,
     select_known_gates,
 )
-from lab.kubernetes.health.component_log import explain_exit, select_last_start
+from lab.kubernetes.health.component_log import build_exit_error, select_last_start
 from lab.kubernetes.health.node_check import NodeCheck, read_log, start_units
 from lab.kubernetes.kubelet import pressure
 from lab.kubernetes.kubelet.kubelet_fields import explain_unknown_fields, find_logged_fields
@@ -187,7 +186,7 @@ class ControlPlane:
             if process.poll() is not None:
                 log = self._folder / f"{name}.log"
                 text = log.read_text(errors="replace") if log.exists() else ""
-                raise ComponentExit(explain_exit(name, text, process.returncode))
+                raise build_exit_error(name, text, process.returncode)
 
     def _build_kubectl(self, binaries: Binaries) -> Kubectl:
         return Kubectl(

@@ -4,7 +4,15 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from lab.kubernetes.health.component_log import ADVICE_BY_PATTERN, explain_delay, explain_exit, find_refusal
+from lab.core.model import ComponentCrash, ComponentExit
+from lab.kubernetes.health.component_log import (
+    ADVICE_BY_PATTERN,
+    CONFIG_PANIC,
+    build_exit_error,
+    explain_delay,
+    explain_exit,
+    find_refusal,
+)
 
 ROUTINE_ERROR = 'E1226 07:00:01.000000 90 kubelet.go:10] "Image garbage collection failed once"'
 NOISE = 'I1226 07:00:09.000000 90 controller.go:1] "Shutting down controller"'
@@ -42,6 +50,31 @@ def test_a_panic_is_shown_from_its_first_line():
     message = explain_exit("kubelet", f"{ROUTINE_ERROR}\npanic: nil pointer\n\ngenerateHints\n" + "goroutine\n" * 500)
     assert message.splitlines()[:2] == ["kubelet exited: panic: nil pointer", "generateHints"]
     assert len(message.splitlines()) == 12
+
+
+@pytest.mark.parametrize("status", [None, 2, -6])
+@pytest.mark.parametrize("line", ["panic: nil map", "fatal error: concurrent map writes", "SIGSEGV: segmentation"])
+def test_a_crash_is_a_type_of_its_own_and_is_quoted(line, status):
+    error = build_exit_error("etcd", f"{ROUTINE_ERROR}\n{line}\n\ngoroutine 7 [running]:\n", status)
+
+    assert isinstance(error, ComponentCrash)
+    assert (error.component, error.dump) == ("etcd", f"{line}\ngoroutine 7 [running]:")
+    assert line in str(error)
+
+
+@pytest.mark.parametrize(
+    "log",
+    [
+        f"{CONFIG_PANIC}unrecognized feature gate: Gone",
+        "fatal error: runtime: out of memory",
+        "panic: write /var/lib/kubelet/state: no space left on device",
+        "panic: listen tcp 127.0.0.1:20001: bind: address already in use",
+        "panic: nil map\nStarting lab-kubelet.service...",
+        *FATAL_LINES,
+    ],
+)
+def test_no_other_exit_is_a_crash(log):
+    assert type(build_exit_error("kubelet", log)) is ComponentExit
 
 
 def test_an_earlier_start_of_the_unit_is_ignored():
