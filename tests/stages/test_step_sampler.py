@@ -17,12 +17,14 @@ FILES = {
     "cpu_stat": "usage_usec 500\nnr_periods 4\nnr_throttled 1",
     "cpu_max": "50000 100000",
     "memory_max": "max",
+    "memory_high": 8192,
     "memory_current": 9000,
     "memory_stat": "active_file 1000\ninactive_file 4000",
 }
 COUNTERS = {
     "cpu.max": "50000 100000",
     "memory.max": "max",
+    "memory.high": "8192",
     "memory.current": "9000",
     "inactive_file": 4000,
     "usage_usec": 500,

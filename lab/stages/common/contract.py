@@ -132,6 +132,8 @@ class Stage[ObservationT = Any](StagePods):
     """Returns the stage's ``ctx.params``, such as ``{"reps": 3}``, for the given command-line flags."""
     extra_scripts: Callable[[Experiment], tuple[str, ...]] = lambda experiment: ()
     """Returns the node scripts that only some experiments need."""
+    partial_versions: Callable[[Experiment], dict[str, int]] = lambda experiment: {}
+    """Like ``version``, for a change that affects only some experiments. Returns the version of each affected part."""
     validate: Callable[[Setup], None] = lambda setup: None
     """Raises UsageError if the experiment cannot be measured. It is called before a node starts."""
     configure: Callable[[Experiment], Stage[Any]] | None = None
@@ -225,6 +227,7 @@ class Stage[ObservationT = Any](StagePods):
         """
         names = [*self.scripts, *self.extra_scripts(experiment)]
         inputs: dict[str, Any] = {"stage": self.name, "collect_version": self.version}
+        inputs |= {f"collect_version/{part}": number for part, number in self.partial_versions(experiment).items()}
         inputs |= hash_scripts(names, distro, scripts, experiment.edited_scripts)
         inputs |= {f"param/{name}": value for name, value in self.params(options).items()}
         return Stamp(inputs=inputs | self.hash_inputs(experiment))

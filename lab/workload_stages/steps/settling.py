@@ -3,11 +3,14 @@
 import re
 import time
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from dataclasses import replace
 
-from lab.core.model import JSON, NodeError
+from lab.core.model import JSON, NodeError, ParseError
+from lab.experiment.model import Experiment
 from lab.experiment.schema import NODE
 from lab.kubernetes.client.status import NOT_CREATED, Condition, StateDetails, Status, read_status
+from lab.manifest.workloads import get_limits, list_containers
 from lab.rules.quantities import parse_quantity
 from lab.stages.common.collecting.context import StageContext
 from lab.stages.common.collecting.startup import CONFIRM_S, START_ERRORS, StartWatch, Stuck, StuckCause
@@ -191,9 +194,35 @@ def _has_resources(container: JSON, reported: JSON) -> bool:
         desired = container.get("resources", {}).get(kind, {})
         actual = reported.get(kind, {})
         for name in desired.keys() & ROUNDING.keys():
-            if name not in actual or parse_quantity(actual[name]) != parse_quantity(desired[name]):
+            if name not in actual or not _is_same_amount(name, actual[name], desired[name]):
                 return False
     return True
+
+
+def _is_same_amount(resource: str, actual: str, desired: str) -> bool:
+    """The spec keeps ``1.2Gi`` as ``1288490188800m``, but the runtime reports whole bytes."""
+    difference = abs(parse_quantity(actual) - parse_quantity(desired))
+    return difference < 1 if resource == "memory" else difference == 0
+
+
+def resizes_fractional_limit(experiment: Experiment) -> bool:
+    """Return whether a step resizes a pod in which a container has or gets a memory limit with a fraction of a byte."""
+    limits: list[Mapping[str, object]] = []
+    for step in experiment.steps:
+        pod = None
+        if step.resize:
+            pod = step.resize.pod
+            if step.resize.level == "container":
+                limits.append(step.resize.limits or {})
+        elif step.patch and step.patch.subresource == "resize":
+            pod = step.patch.pod
+        if pod and pod in experiment.pods:
+            limits += map(get_limits, list_containers(experiment.render_spec(pod)))
+    for entry in limits:
+        with suppress(ParseError):
+            if not parse_quantity(str(entry.get("memory", 0))).is_integer():
+                return True
+    return False
 
 
 def _has_pod_limits(spec: JSON, status: Status) -> bool:

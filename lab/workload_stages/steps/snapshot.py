@@ -93,13 +93,14 @@ def save_snapshot(ctx: StageContext, number: int, step: Step, journal: Journal, 
     cgroups = ctx.script("pod_cgroups.py", *args, repeatable=True)
     ctx.save(f"{number}-cgroups.jsonl", cgroups.stdout)
     save_samples(ctx, number)
+    # The step ends here. On a slow node, the rest takes many seconds, and a kill in that time belongs to the next step.
+    kubelet, kernel = journal.read(ctx)
     inside.save(ctx, pods, f"{number}-")
     save_extra_files(ctx, "steps", f"{number}-files.txt")
     if ctx.experiment.node.real_images:
         ctx.save(f"{number}-logs.jsonl", _run_log_script(ctx, "print"))
     events = ALL_POD_EVENTS if _list_other_namespaces(ctx.experiment) else EVENTS.format(namespace=NAMESPACE)
     ctx.save(f"{number}-events.json", ctx.kubectl.raw(events))
-    kubelet, kernel = journal.read(ctx)
     ctx.save(f"{number}-{CHANGES_FILE}", watch.take_changes(pods))
     ctx.save(f"{number}-evictions.log", select_lines(kubelet, MARKS))
     ctx.save(f"{number}-lifecycle.log", select_lines(kubelet, LIFECYCLE_MARKS))

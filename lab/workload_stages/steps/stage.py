@@ -15,6 +15,7 @@ from lab.core.model import CommandError, NodeError, NodeFault, WaitTimeout
 from lab.experiment.model import Experiment
 from lab.experiment.schema import Step
 from lab.kubernetes.client.kubectl import EXEMPT
+from lab.nodes.host import Deadline
 from lab.preparation.masks.masked_output import build_masker, mask_output
 from lab.preparation.masks.secrets import strip_step
 from lab.stages.common.collecting import inside
@@ -22,7 +23,7 @@ from lab.stages.common.collecting.context import StageContext
 from lab.stages.common.contract import Options, Sampling, Stage
 from lab.stages.eviction.hog import give_up
 from lab.stages.kernel import list_extra_files
-from lab.workload_stages.steps import hog, pod_use
+from lab.workload_stages.steps import hog, load_wait, pod_use
 from lab.workload_stages.steps.actions import execute, record_static_pods
 from lab.workload_stages.steps.answers import ActionResult
 from lab.workload_stages.steps.chart import draw
@@ -33,7 +34,7 @@ from lab.workload_stages.steps.report import notes, tables
 from lab.workload_stages.steps.sample_reports import chart as samples_chart
 from lab.workload_stages.steps.sample_reports import export
 from lab.workload_stages.steps.samples import sampler
-from lab.workload_stages.steps.settling import PodsStuck
+from lab.workload_stages.steps.settling import PodsStuck, resizes_fractional_limit
 from lab.workload_stages.steps.snapshot import Journal, delete_events, manage_logs, save_snapshot, select_log_scripts
 from lab.workload_stages.steps.upgrade import format_upgrade_table
 from lab.workload_stages.steps.validation import validate
@@ -129,6 +130,7 @@ def _wait_for_effect(ctx: StageContext, number: int, step: Step, answer: ActionR
     if condition == SETTLED and ctx.cluster.is_kubelet_stopped:
         # Nothing changes the pods.
         return
+    deadline = Deadline.after(step.deadline_s)
     try:
         wait_for(ctx, step.name, condition, before, step.deadline_s)
     except PodsStuck as error:
@@ -136,6 +138,10 @@ def _wait_for_effect(ctx: StageContext, number: int, step: Step, answer: ActionR
         ctx.save(f"{number}-hangs.txt", f"{error}\n")
     if condition == SETTLED:
         inside.wait_for_writes(ctx, step.deadline_s)
+    loads = load_wait.select_loads(ctx.experiment, number)
+    if loads and (unfinished := load_wait.wait_for_loads(ctx, loads, deadline)):
+        ctx.progress(f"unfinished loads: {', '.join(unfinished)}")
+        ctx.save(f"{number}-unfinished-loads.txt", "".join(f"{name}\n" for name in unfinished))
 
 
 def _list_stamped_pods(experiment: Experiment) -> tuple[str, ...]:
@@ -158,7 +164,13 @@ def select_scripts(experiment: Experiment) -> tuple[str, ...]:
         *select_log_scripts(experiment),
         *hog.select_scripts(experiment),
         *sampler.select_scripts(experiment),
+        *load_wait.select_scripts(experiment),
     )
+
+
+def list_partial_versions(experiment: Experiment) -> dict[str, int]:
+    """In the first version, no resize of a pod with a memory limit such as ``1.2Gi`` was ever complete."""
+    return {"fractional-limit": 2} if resizes_fractional_limit(experiment) else {}
 
 
 def list_settings(experiment: Experiment) -> dict[str, Any]:
@@ -187,6 +199,7 @@ STAGE = Stage(
     version=1,
     scripts=("labnode.py", "pod_cgroups.py", "hog.py", "oci_image.py", "pause.py", "node_facts.sh"),
     extra_scripts=select_scripts,
+    partial_versions=list_partial_versions,
     pods=pod_use.select_pods,
     use=pod_use.USE,
     manifests=manifests,

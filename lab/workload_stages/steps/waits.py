@@ -44,6 +44,8 @@ class Wait:
     syntax: str
     pattern: str
     probe: Callable[[StageContext, tuple[str, ...], Baseline], tuple[bool, str]]
+    has_victim: bool = False
+    """Whether it counts the kills, evictions or restarts since the step began."""
 
 
 def _read_statuses(ctx: StageContext) -> dict[str, Status]:
@@ -137,15 +139,15 @@ def _probe_decisions(ctx: StageContext, args: tuple[str, ...], before: Baseline)
 
 WAITS = (
     Wait(syntax="node CONDITION [False]", pattern=r"node (\w+)(?: (\w+))?", probe=_probe_node),
-    Wait(syntax="pod NAME restarted", pattern=r"pod (\S+) restarted", probe=_probe_restart),
+    Wait(syntax="pod NAME restarted", pattern=r"pod (\S+) restarted", probe=_probe_restart, has_victim=True),
     Wait(syntax="pod NAME resized", pattern=r"pod (\S+) resized", probe=_probe_resize),
     Wait(syntax="pod NAME started", pattern=r"pod (\S+) (started)", probe=_probe_pod),
     Wait(syntax="pod NAME gone", pattern=r"pod (\S+) (gone)", probe=_probe_pod),
     Wait(syntax="pod NAME NotReady", pattern=r"pod (\S+) (NotReady)", probe=_probe_pod),
     Wait(syntax="pod NAME STATE", pattern=r"pod (\S+) ([A-Z]\S*)", probe=_probe_pod),
-    Wait(syntax="killed NUMBER", pattern=r"killed (\d+)", probe=_probe_kills),
-    Wait(syntax="evicted NUMBER", pattern=r"evicted (\d+)", probe=_probe_evictions),
-    Wait(syntax="evicting NUMBER", pattern=r"evicting (\d+)", probe=_probe_decisions),
+    Wait(syntax="killed NUMBER", pattern=r"killed (\d+)", probe=_probe_kills, has_victim=True),
+    Wait(syntax="evicted NUMBER", pattern=r"evicted (\d+)", probe=_probe_evictions, has_victim=True),
+    Wait(syntax="evicting NUMBER", pattern=r"evicting (\d+)", probe=_probe_decisions, has_victim=True),
 )
 SECONDS = re.compile(r"(\d+) s")
 
@@ -167,6 +169,11 @@ def validate_condition(condition: str, experiment: Experiment) -> None:
     pods = [experiment.name_pod(name) for name in experiment.pods]
     if pod and pod not in pods:
         raise UsageError(f"cannot wait for {condition!r}: unknown pod {pod}; available: {', '.join(pods)}")
+
+
+def awaits_victim(condition: str) -> bool:
+    """Return whether a condition needs a new kill, eviction or restart."""
+    return any(re.fullmatch(wait.pattern, condition) for wait in WAITS if wait.has_victim)
 
 
 def find_pod_name(condition: str) -> str | None:

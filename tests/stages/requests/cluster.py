@@ -23,6 +23,7 @@ class FakeCluster:
         self.namespaces = {NAMESPACE, "kube-system"}
         """Those that have their default ServiceAccount."""
         self.has_pressure = False
+        self.are_loads_over = True
         self.broken_pods: set[str] = set()
         """The pods whose containers cannot be created."""
         self.rejected_pods: set[str] = set()

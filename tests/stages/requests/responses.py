@@ -270,6 +270,13 @@ def read_inside(cluster, stdin, request):
     return "".join(json.dumps(record) + "\n" for record in records)
 
 
+@responds_to(r"python3 \S+/pod_loads\.py (.*)")
+def read_loads(cluster, stdin, request):
+    loads = [{"kind": "load", "id": item["id"], "over": cluster.are_loads_over} for item in json.loads(request)]
+    records = [{"kind": "start", "program": "pod-loads", "version": 1}, *loads, {"kind": "end"}]
+    return "".join(json.dumps(record) + "\n" for record in records)
+
+
 @responds_to(r"kubectl get serviceaccount .*")
 @responds_to(r"kubectl delete (?:--raw \S+/events|--ignore-not-found -f -|resourcequotas --all .*)")
 @responds_to(r"kubectl (?:exec|patch) .*")

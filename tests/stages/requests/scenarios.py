@@ -191,6 +191,14 @@ SCENARIOS = {
     ),
     "step-upgrade-gate": run_steps(START, '{ name = "gate", upgrade = { apiserver = "MemoryQoS=true" } }'),
     "step-files-and-writes": run_steps(START, cases='cases.web.write_mib = 1\nstages.steps.files = "pids.max"'),
+    "step-load": run_steps(
+        START,
+        cases="cases.web.memory_mib = 50",
+        events={
+            0: lambda cluster: setattr(cluster, "are_loads_over", False),
+            4: lambda cluster: setattr(cluster, "are_loads_over", True),
+        },
+    ),
     "step-samples": run_steps(START, '{ name = "wait", wait = "2 s" }', cases="stages.steps.sample = true"),
     "step-exec": run_steps(
         START,

@@ -55,6 +55,21 @@ def test_transient_states(status, expected):
     assert get_transient_state(pod(**status)) == expected
 
 
+@pytest.mark.parametrize(
+    ("resource", "desired", "reported", "expected"),
+    [
+        ("memory", "1288490188800m", "1288490189", ""),
+        ("memory", "1288490188800m", "1288490190", "is being resized"),
+        ("cpu", "500m", "600m", "is being resized"),
+    ],
+)
+def test_a_memory_limit_is_applied_in_whole_bytes(resource, desired, reported, expected):
+    resized = pod(containerStatuses=container("app", {"limits": {resource: reported}}))
+    resized["spec"]["containers"] = [{"name": "app", "resources": {"limits": {resource: desired}}}]
+
+    assert get_transient_state(resized) == expected
+
+
 @pytest.fixture
 def ctx(monkeypatch):
     ctx = SimpleNamespace(now=0.0, kubectl=MagicMock(), cluster=MagicMock(), progress=print)
