@@ -20,6 +20,7 @@ from lab.results.grid import build_grid
 from lab.results.identity.compare import name_inputs
 from lab.results.identity.stored import identify, list_changes
 from lab.results.importing import Offer, plan_import, store_offers
+from lab.results.pool import pool
 from lab.results.reading import read
 from lab.results.store import QUICK_RUN, Attempt, Store
 from lab.terminal import console
@@ -134,7 +135,8 @@ def _report_contrast(known: Sequence[Attempt], stored: Sequence[Attempt], reader
         peers = [peer for peer in before if peer.stage == attempt.stage]
         peers.sort(key=lambda peer: (get_facts(peer) != get_facts(added), peer.cell != added.cell))
         peer = read(peers[0], reader.claims, experiment) if peers else None
-        contrasts.append(contrast(peer, added, experiment) if peer else list_doubts(added))
+        result = pool([added])
+        contrasts.append(contrast(pool([peer]), result, experiment) if peer else list_doubts(result))
     combined = combine(contrasts)
     if differences := combined.list_differences():
         console.note(f"--add: your attempts and the added ones differ in {', '.join(differences)}.")

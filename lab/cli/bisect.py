@@ -23,7 +23,7 @@ lazy from lab.experiment.loading import find_experiment
 lazy from lab.report.attempts import format_share, list_deciding, name_folders
 lazy from lab.report.versions import REFERENCE
 lazy from lab.results.contrast import contrast, get_software
-lazy from lab.results.reading import Reading
+lazy from lab.results.pool import Pool
 lazy from lab.runner.bisect import VerdictChange, build_links, count_steps, list_releases, search
 lazy from lab.runner.cells import make_cells
 lazy from lab.runner.estimate import check_cost, estimate_cost
@@ -130,7 +130,7 @@ class _Judge:
         self._max_cost = max_cost
         self._reusable = find_current(plan, lab)
         self._measured: list[Cell] = []
-        self._judged: dict[Cell, Reading] = {}
+        self._judged: dict[Cell, Pool] = {}
 
     def confirm_cost(self, nodes: NodeFlags) -> None:
         """Print the estimate of the longest search, and raise UsageError if it costs too much."""
@@ -153,7 +153,7 @@ class _Judge:
         if code := run_plan(step, self._lab, on_kept=console.show_line):
             console.print_error(f"the search stopped at {cell.label}; see above")
             raise typer.Exit(code)
-        [newest] = read_results(step, self._lab, reused)
+        [newest] = read_results(step, self._lab, [result.shown for result in reused])
         reading = self._lab.pool_with_others(newest)
         judgement = next(judgement for judgement in reading.judgements if judgement.claim == self._claim.id)
         self._require_comparable(reading)
@@ -166,7 +166,7 @@ class _Judge:
             console.warn(doubt)
         return judgement.verdict
 
-    def _require_comparable(self, reading: Reading) -> None:
+    def _require_comparable(self, reading: Pool) -> None:
         """Raise NodeError if the node differs from that of the first release, which no plan can rule out."""
         first = next(iter(self._judged.values()), reading)
         if differences := contrast(first, reading, self._lab.experiment).environment:
@@ -178,8 +178,8 @@ class _Judge:
 
     def warn_about_software(self, before: Cell, after: Cell) -> None:
         """Warn if more than Kubernetes differs between two judged releases."""
-        old = get_software(self._judged[before])
-        new = get_software(self._judged[after])
+        old = get_software(self._judged[before].shown)
+        new = get_software(self._judged[after].shown)
         for name, version in old.items():
             if new.get(name, version) != version:
                 console.warn(f"{name} differs too ({version} / {new[name]}), so the cause may not be Kubernetes")

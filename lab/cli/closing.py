@@ -14,6 +14,7 @@ from lab.report.ending.tables import build_verdicts_table
 from lab.report.kinds import describe_further_kinds
 from lab.report.opening import format_opening
 from lab.report.versions import explain_gates
+from lab.results.pool import Pool
 from lab.results.reading import Reading
 from lab.terminal import console
 
@@ -50,7 +51,7 @@ def show_answer(analysis: Analysis, news: News, *, with_held: bool, with_values:
         console.show(text)
 
 
-def describe_attempts(results: Sequence[Reading]) -> list[str]:
+def describe_attempts(results: Sequence[Pool]) -> list[str]:
     """Return the lines about the attempts that are left out, and about those that keep a claim from passing."""
     return [strip_markup(text) for text in (*describe_left_out(results), *describe_folders(results, locate))]
 

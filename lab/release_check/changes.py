@@ -22,7 +22,7 @@ from lab.report.published import Key
 from lab.responses.differences import Timing
 from lab.responses.paths import ABSENT
 from lab.results.contrast import list_other_causes
-from lab.results.reading import Reading
+from lab.results.pool import Pool
 
 MEASUREMENTS = 5
 """How often a value other than a setting must differ. A fair coin differs in the same way once in 8 pairs of two
@@ -34,14 +34,14 @@ class ReleaseChange:
     """A value or a path in the answers that differs from the earlier release. ``attempt`` is of the new version."""
 
     pair: Pair
-    attempt: Reading
+    attempt: Pool
     quantity: Quantity
     repetitions_left: int
 
     @property
     def evidence(self) -> str:
         """The raw line or file of the value, or else the raw output of the attempt."""
-        return os.path.relpath(self.attempt.path / "raw" / str(self.quantity.description.source))
+        return os.path.relpath(self.attempt.shown.path / "raw" / str(self.quantity.description.source))
 
     @property
     def identity(self) -> Hashable:
@@ -106,9 +106,9 @@ def compare_pair(pair: Pair) -> Findings:
             findings.add_gap(pair, stage.name, f"{versions} also differ in {', '.join(causes)}, {advice}")
             continue
         for job, attempt in ((pair.before, before), (pair.now, now)):
-            if withholds_values(attempt):
+            if withholds_values(attempt.shown):
                 findings.add_gap(pair, stage.name, f"a starved node left some values of {job.label} unknown")
-        result = diff.compare(build_attempt_side(before), build_attempt_side(now), experiment, Path())
+        result = diff.compare(build_attempt_side(before.shown), build_attempt_side(now.shown), experiment, Path())
         findings.one_sided += [
             (pair.before if row.a else pair.now, row) for row in result.rows if row.change == "missing"
         ]
@@ -122,16 +122,16 @@ def compare_pair(pair: Pair) -> Findings:
     return findings
 
 
-def _read_observed(job: Job) -> dict[str, Reading]:
+def _read_observed(job: Job) -> dict[str, Pool]:
     """An incomplete attempt counts too: if a release rejects one pod, the values of the others are still wanted."""
-    return {stage: reading for stage, reading in job.read_stages().items() if reading.observation is not None}
+    return {stage: reading for stage, reading in job.read_stages().items() if reading.shown.observation is not None}
 
 
 def _is_momentary(quantity: Quantity) -> bool:
     return quantity.answer is not None and quantity.answer.timing is Timing.MOMENT
 
 
-def _list_changes(pair: Pair, attempt: Reading, result: diff.Diff) -> list[ReleaseChange]:
+def _list_changes(pair: Pair, attempt: Pool, result: diff.Diff) -> list[ReleaseChange]:
     changes = []
     for quantity in result.list_changes():
         if not _is_momentary(quantity):

@@ -11,7 +11,7 @@ from lab.release_check.jobs import Job
 from lab.results.contrast import Contrast, contrast, list_doubts
 from lab.results.identity.compare import compare
 from lab.results.identity.stored import identify
-from lab.results.reading import Reading
+from lab.results.pool import Pool
 from lab.results.store import Attempt
 
 
@@ -24,8 +24,8 @@ class ComparedClaim:
 
     job: Job
     claim: Claim
-    now: Reading | None
-    before: Reading | None
+    now: Pool | None
+    before: Pool | None
     contrast: Contrast
     """Of the two attempts, with the warnings of this claim alone."""
 
@@ -48,7 +48,7 @@ def compare_claims(job: Job) -> Iterator[ComparedClaim]:
                 yield _compare_claim(claim, before, now, job)
 
 
-def _compare_claim(claim: Claim, before: Reading | None, now: Reading | None, job: Job) -> ComparedClaim:
+def _compare_claim(claim: Claim, before: Pool | None, now: Pool | None, job: Job) -> ComparedClaim:
     differences = Contrast()
     if now:
         now = _keep_verdict(claim, now)
@@ -59,15 +59,15 @@ def _compare_claim(claim: Claim, before: Reading | None, now: Reading | None, jo
     return ComparedClaim(job=job, claim=claim, now=now, before=before, contrast=differences)
 
 
-def _keep_verdict(claim: Claim, reading: Reading) -> Reading:
+def _keep_verdict(claim: Claim, reading: Pool) -> Pool:
     return replace(reading, judgements=tuple(entry for entry in reading.judgements if entry.claim == claim.id))
 
 
-def get_verdict(attempt: Reading | None) -> Verdict | None:
+def get_verdict(attempt: Pool | None) -> Verdict | None:
     return attempt.judgements[0].verdict if attempt and attempt.judgements else None
 
 
-def _read_earlier(attempts: Sequence[Attempt], job: Job, now: Reading) -> Reading | None:
+def _read_earlier(attempts: Sequence[Attempt], job: Job, now: Pool) -> Pool | None:
     """Of equal versions, prefer a comparable attempt, then the user's own, and then the newest."""
     measured = Version.parse(job.cell.version)
     earlier = []
@@ -76,7 +76,7 @@ def _read_earlier(attempts: Sequence[Attempt], job: Job, now: Reading) -> Readin
         is_release = RELEASE.fullmatch(version.plain) and not attempt.cell.is_custom_build
         if is_release and not attempt.cell.gates and version < measured:
             earlier.append(attempt)
-    current = identify(now, job.lab.experiment)
+    current = identify(now.shown, job.lab.experiment)
 
     def rate(before: Attempt) -> tuple[bool, Version, bool]:
         difference = compare(identify(before, job.lab.experiment), current)

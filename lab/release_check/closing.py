@@ -38,7 +38,7 @@ def show_claims(comparisons: Sequence[ComparedClaim], skipped: Sequence[Skipped]
         console.show("\nEvidence:")
     for number, entry in enumerate(failed, start=1):
         assert entry.now is not None
-        for attempt in list_deciding(entry.now, entry.claim.id) or [entry.now]:
+        for attempt in list_deciding(entry.now, entry.claim.id) or [entry.now.shown]:
             console.show_line(f"{number}  {os.path.relpath(attempt.path)}")
         for remark in _list_remarks(entry):
             console.show(f"- {remark}")
@@ -99,7 +99,7 @@ def _show_slowed(findings: Findings) -> None:
     for pair, quantity in findings.slowed:
         attempts += [(pair.now.folder, job.read_stages()[quantity.key[0]]) for job in (pair.before, pair.now)]
     for folder, slowed in group_pairs(attempts).items():
-        for command in shared_cores.format_commands(slowed, [str(folder)]):
+        for command in shared_cores.format_commands([result.shown for result in slowed], [str(folder)]):
             console.show_line(f"  {command}")
 
 

@@ -11,6 +11,7 @@ from lab.core.model import EXIT_OK, Cell, LabError, UsageError
 from lab.core.presence import exists
 from lab.results.cached import CachedStore
 from lab.results.contrast import list_other_causes
+from lab.results.pool import Pool, pool
 from lab.results.reading import Reading
 from lab.results.standing import State
 from lab.runner import cores
@@ -68,25 +69,25 @@ class Job:
         """Such as ``swap on v1.38.0``."""
         return f"{name_experiment(self.folder)} on {self.label}"
 
-    def list_finished(self) -> list[Reading]:
+    def list_finished(self) -> list[Pool]:
         """Return the attempts that are current and complete, and that serve its purpose."""
         return self._select(find_current(self.plan, self.lab))
 
-    def read_stages(self) -> dict[str, Reading]:
+    def read_stages(self) -> dict[str, Pool]:
         """Return the finished attempt of each stage, or else the user's current one that is incomplete."""
         readings = {reading.stage: reading for reading in self.list_finished()}
         failed = [standing for standing in assess_plan(self.plan, self.lab) if standing.state is State.FAILED]
         incomplete = [standing.attempt for standing in failed if standing.attempt and standing.stage not in readings]
         return readings | {reading.stage: reading for reading in self._select(incomplete)}
 
-    def _select(self, readings: Sequence[Reading]) -> list[Reading]:
+    def _select(self, readings: Sequence[Pool]) -> list[Pool]:
         served = self.serves.read_stages() if self.serves and readings else {}
         if self.purpose is Purpose.REPETITION:
             # Repetitions decide no claim, and those of an earlier check lie in the same folder.
-            readings = [reading.members[0] for reading in readings]
+            readings = [pool(reading.members[:1]) for reading in readings]
         return [reading for reading in readings if self._accepts(reading, served.get(reading.stage))]
 
-    def _accepts(self, reading: Reading, served: Reading | None) -> bool:
+    def _accepts(self, reading: Pool, served: Pool | None) -> bool:
         """Return whether an attempt serves the job's purpose. ``served`` is the attempt that it is compared with.
 
         Claims need the user's own attempt. A repetition must be newer than ``served``. A baseline must differ from it

@@ -33,7 +33,7 @@ def load() -> tuple[Published, str]:
 
 def has_same_pods(table: StageTable) -> bool:
     """Return whether a stage ran the article's pods, and the experiment still has them."""
-    return ran_article_pods(table.attempts[0]) and not any(name.startswith(POD_INPUTS) for name in table.changes)
+    return ran_article_pods(table.attempts[0].shown) and not any(name.startswith(POD_INPUTS) for name in table.changes)
 
 
 def find_cell(cell: Cell) -> Cell | None:

@@ -7,6 +7,7 @@ from lab.core.blame import Blame
 from lab.core.formatting import count, group_pairs, join_with_and
 from lab.core.model import Judgement, Verdict
 from lab.report.versions import join_names, name_exactly
+from lab.results.pool import Pool
 from lab.results.reading import Reading
 
 MAX_FOLDERS = 3
@@ -22,7 +23,7 @@ def locate_in_results(attempt: Reading) -> str:
     return attempt.location
 
 
-def format_share(result: Reading, claim: str) -> str:
+def format_share(result: Pool, claim: str) -> str:
     """Return what follows a claim's verdict, as in ``falsified in 1 of 12``. It is empty for a single attempt."""
     tally = result.tallies.get(claim)
     if len(result.members) == 1 or not (tally and tally.counted):
@@ -30,7 +31,7 @@ def format_share(result: Reading, claim: str) -> str:
     return f" in {len(tally.deciding)} of {len(tally.counted)}"
 
 
-def format_reason(result: Reading, judgement: Judgement) -> str:
+def format_reason(result: Pool, judgement: Judgement) -> str:
     """Return the reason of a verdict for a format without other places for the attempts, such as JUnit."""
     tally = result.tallies.get(judgement.claim)
     if tally is None or len(result.members) == 1:
@@ -43,14 +44,14 @@ def format_reason(result: Reading, judgement: Judgement) -> str:
     return "; ".join(clauses)
 
 
-def list_deciding(result: Reading, claim: str) -> Sequence[Reading]:
+def list_deciding(result: Pool, claim: str) -> Sequence[Reading]:
     """Return the user's stored attempts that keep a claim from passing."""
     tally = result.tallies.get(claim)
     return tally.deciding if tally and tally.verdict in _NO_PASS and _can_be_moved(result) else ()
 
 
-def _can_be_moved(result: Reading) -> bool:
-    return result.is_counted and not result.is_reference
+def _can_be_moved(result: Pool) -> bool:
+    return result.shown.is_counted and not result.is_reference
 
 
 def name_folders(attempts: Sequence[Reading], locate: Locate = locate_in_results) -> str:
@@ -61,7 +62,7 @@ def name_folders(attempts: Sequence[Reading], locate: Locate = locate_in_results
     return join_with_and(names)
 
 
-def describe_folders(results: Sequence[Reading], locate: Locate = locate_in_results) -> list[str]:
+def describe_folders(results: Sequence[Pool], locate: Locate = locate_in_results) -> list[str]:
     """Return lines such as ``Falsified in `upstream-v1.37.1/steps/0001-7c1e09ab`: `race`.``, and then what to do."""
     lines = []
     for result in results:
@@ -79,17 +80,17 @@ def describe_folders(results: Sequence[Reading], locate: Locate = locate_in_resu
     return [*lines, advice] if lines else []
 
 
-def _list_failed(result: Reading) -> list[Reading]:
+def _list_failed(result: Pool) -> list[Reading]:
     return [attempt for attempt in result.members if attempt.problem and attempt.counts and _can_be_moved(result)]
 
 
-def describe_left_out(results: Sequence[Reading]) -> list[str]:
+def describe_left_out(results: Sequence[Pool]) -> list[str]:
     """Return lines such as ``Left out on v1.37.1: 1 of 3 attempts of `steps`, because the machine was busy…``."""
     texts = [(text, name_exactly(result.cell)) for result in results for text in _describe_left_out(result)]
     return [f"Left out on {join_names(versions)}: {text}." for text, versions in group_pairs(texts).items()]
 
 
-def _describe_left_out(result: Reading) -> Iterator[str]:
+def _describe_left_out(result: Pool) -> Iterator[str]:
     if len(result.members) == 1:
         # The reason of its verdict has the cause.
         return
@@ -105,17 +106,19 @@ def _describe_left_out(result: Reading) -> Iterator[str]:
             yield f"the failure of `{result.stage}` in {attempts}, because {cause.value}"
 
 
-def describe_shown(results: Sequence[Reading], locate: Locate = locate_in_results) -> list[str]:
+def describe_shown(results: Sequence[Pool], locate: Locate = locate_in_results) -> list[str]:
     """Say for each version with several attempts which one has the values that a stage's tables and charts show."""
     repeated = [result for result in results if len(result.members) > 1]
-    by_choice = group_pairs(((result.stage, _explain_choice(result)), f"`{locate(result)}`") for result in repeated)
+    by_choice = group_pairs(
+        ((result.stage, _explain_choice(result)), f"`{locate(result.shown)}`") for result in repeated
+    )
     return [
         f"The values of `{stage}` are those of {join_with_and(folders)}, {'each ' if folders[1:] else ''}{choice}."
         for (stage, choice), folders in by_choice.items()
     ]
 
 
-def _explain_choice(result: Reading) -> str:
+def _explain_choice(result: Pool) -> str:
     shown = result.shown
     others = [attempt for attempt in result.members if attempt.stamp.digest == shown.stamp.digest]
     flags = "" if len(others) == len(result.members) else " with the same flags"
@@ -126,7 +129,7 @@ def _explain_choice(result: Reading) -> str:
     return f"the newest {'' if shown is others[0] else 'complete one '}of {len(others)} attempts{flags}"
 
 
-def describe_changed_verdicts(own: Reading, result: Reading) -> list[str]:
+def describe_changed_verdicts(own: Pool, result: Pool) -> list[str]:
     """Return both verdicts of each claim whose verdict in one run is not the ``result`` with the earlier attempts."""
     version = name_exactly(own.cell)
     overall = {judgement.claim: judgement.verdict for judgement in result.judgements}

@@ -8,10 +8,11 @@ from lab.claims.effects import EffectValue
 from lab.claims.headlines import is_number, join_values
 from lab.claims.language import NOT_MEASURED, Claim
 from lab.report.article_order import reword_effect
+from lab.results.pool import Pool
 from lab.results.reading import Reading
 
 
-def read_effect(claim: Claim, result: Reading | None) -> EffectValue:
+def read_effect(claim: Claim, result: Pool | None) -> EffectValue:
     """Return the effect as all reports show it. It is bad if any attempt has a bad value, and good if all have."""
     if result is None:
         return EffectValue()
@@ -21,17 +22,17 @@ def read_effect(claim: Claim, result: Reading | None) -> EffectValue:
     return EffectValue(summarize([value.text for value in values]), False if False in marks else is_good)
 
 
-def list_effects(claim: Claim, result: Reading) -> list[EffectValue]:
+def list_effects(claim: Claim, result: Pool) -> list[EffectValue]:
     """Return the effect in each attempt that counts for the claim. If none does, return that of the shown attempt."""
     if tally := result.tallies.get(claim.id):
         values = [_read_in_attempt(claim, attempt) for attempt in tally.counted]
     else:
         # An effect is also shown for the versions to which its claim does not apply.
         values = [_read_in_attempt(claim, attempt) for attempt in result.members if attempt.counts]
-    return values or [_read_in_attempt(claim, result)]
+    return values or [_read_in_attempt(claim, result.shown)]
 
 
-def list_headline_values(claim: Claim, results: Sequence[Reading]) -> list[str]:
+def list_headline_values(claim: Claim, results: Sequence[Pool]) -> list[str]:
     """Return what ``{effect}`` joins for several versions. Values are counted only if a version's attempts differ."""
     by_version = [[value.text for value in list_effects(claim, result)] for result in results]
     texts = [text for of_version in by_version for text in of_version]

@@ -33,11 +33,11 @@ READS_STORED_CLASS = 29
 
 def explain_stage(table: StageTable, labels: Labels) -> list[str]:
     """Return the sentences about a stage's table, which may be none."""
-    attempts = [attempt for attempt in table.attempts if attempt.view is not None and not attempt.problem]
+    attempts = [attempt for attempt in table.attempts if attempt.shown.view is not None and not attempt.problem]
     if not attempts or table.stage not in _EXPLAINERS:
         return []
     attempt = min(attempts, key=lambda attempt: not article.has_bug(attempt.cell))
-    sentences = list(_EXPLAINERS[table.stage](attempt.observation, attempt, labels))
+    sentences = list(_EXPLAINERS[table.stage](attempt.shown.observation, attempt.shown, labels))
     if sentences:
         first = sentences[0]
         sentences[0] = f"On {name_in_sentence(attempt.cell)}, {first[0].lower()}{first[1:]}"

@@ -32,7 +32,9 @@ def build_frame(grid: ResultGrid[Reading]) -> pd.DataFrame:
                 "outdated": str(table.is_outdated).lower(),
                 "reference": str(group.is_reference).lower(),
             }
-            frames.append(list_values(table.attempts, _escape, samples=True).assign(**origin))
+            frames.append(
+                list_values([result.shown for result in table.attempts], _escape, samples=True).assign(**origin)
+            )
     columns = list(COLUMNS)
     if any(frame["time_s"].notna().any() for frame in frames):
         columns.append("time_s")

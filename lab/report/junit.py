@@ -11,7 +11,7 @@ from lab.core.blame import Blame
 from lab.core.model import Cell, Verdict
 from lab.report.analysis import Analysis
 from lab.report.attempts import MORE_TIME, format_reason, list_deciding
-from lab.results.reading import Reading
+from lab.results.pool import Pool
 from lab.results.tables import format_facts
 
 COMPLETED = "stage completed"
@@ -82,7 +82,7 @@ def _mark_as_reference(result: _Result) -> _Result:
     return _Result(element, f"{result.text}\n{REFERENCE_NOTE}")
 
 
-def _build_cases(attempt: Reading, analysis: Analysis) -> _Suite:
+def _build_cases(attempt: Pool, analysis: Analysis) -> _Suite:
     titles = {claim.id: claim.title for claim in analysis.claims}
     cases: _Suite = {}
     if attempt.problem:

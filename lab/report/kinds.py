@@ -4,8 +4,7 @@ from collections.abc import Sequence
 
 from lab.core.model import Verdict
 from lab.report.analysis import Analysis
-from lab.results.pool import WORST_FIRST
-from lab.results.reading import Reading
+from lab.results.pool import WORST_FIRST, Pool
 from lab.results.tables import get_question
 
 
@@ -23,7 +22,7 @@ def describe_further_kinds(shown: Sequence[Analysis], analyses: Sequence[Analysi
         outdated = [attempt for attempt in group.attempts if group.tables[attempt.stage].changes]
         current = group.current_attempts
         current.sort(key=lambda attempt: analysis.measured_stages.index(attempt.stage))
-        falsified = [attempt for attempt in current if attempt.falsifies]
+        falsified = [attempt for attempt in current if _list_falsified(attempt)]
         unknown = [attempt for attempt in current if not attempt.is_complete]
         if group.is_superseded and not (falsified or unknown):
             continue
@@ -41,5 +40,5 @@ def describe_further_kinds(shown: Sequence[Analysis], analyses: Sequence[Analysi
     return lines
 
 
-def _list_falsified(attempt: Reading) -> list[str]:
+def _list_falsified(attempt: Pool) -> list[str]:
     return [f"`{judgement.claim}`" for judgement in attempt.judgements if judgement.verdict is Verdict.FALSIFIED]

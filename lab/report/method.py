@@ -27,7 +27,8 @@ DISABLED = ("0%", "100%")
 
 def describe_stage_method(table: StageTable) -> list[str]:
     """Return the sentences of the paragraph. There are none for another stage, or if nothing was measured."""
-    attempts = [(attempt.observation, attempt.raw()) for attempt in table.attempts if attempt.observation is not None]
+    shown = [result.shown for result in table.attempts]
+    attempts = [(attempt.observation, attempt.raw()) for attempt in shown if attempt.observation is not None]
     describe = _DESCRIBERS.get(table.stage)
     return list(describe(attempts)) if describe else []
 

@@ -83,7 +83,7 @@ def plan_missing[Stored: Attempt](grid: ResultGrid[Stored]) -> list[Rerun]:
     user_attempts = [attempt for attempt in grid.chosen if not attempt.is_reference and can_repeat(attempt)]
     by_kind = group_pairs((get_facts(attempt), attempt) for attempt in user_attempts)
     wanted = [standing for standing in grid.standings if standing.needs_run and standing.kind in by_kind]
-    wanted = [standing for standing in wanted if standing.attempt is None or can_repeat(standing.attempt)]
+    wanted = [standing for standing in wanted if standing.attempt is None or can_repeat(standing.attempt.shown)]
     better = grid.find_better_kinds()
     wanted = [entry if entry.changes else replace(entry, kind=better.get(entry.kind, entry.kind)) for entry in wanted]
     reruns = []

@@ -21,6 +21,6 @@ def advise_on_times(analysis: Analysis, location: Sequence[str]) -> list[str]:
     attempts: list[Reading] = []
     for stage, table in analysis.group.tables.items():
         if any(grid.compares_times for grids in build_grids(analysis, stage).values() for grid in grids):
-            attempts += table.attempts
+            attempts += [result.shown for result in table.attempts]
     commands = [f"  {command}" for command in format_commands(attempts, location)]
     return ["To compare times between versions, measure one node at a time:", *commands] if commands else []

@@ -16,6 +16,7 @@ from lab.experiment.model import Experiment
 from lab.results.identity import node_setup
 from lab.results.identity.compare import compare
 from lab.results.identity.stored import identify
+from lab.results.pool import Pool
 from lab.results.reading import Reading
 from lab.results.store import Attempt
 from lab.stages import by_name
@@ -58,12 +59,14 @@ class Contrast:
         return list(dict.fromkeys([*self.circumstances, *self.environment, *self.inputs, *self.release]))
 
 
-def contrast(first: Reading, second: Reading, experiment: Experiment) -> Contrast:
+def contrast(before: Pool, after: Pool, experiment: Experiment) -> Contrast:
     """Return what, apart from the Kubernetes version, could explain why two attempts of a stage differ.
 
     The result has texts for a report. They name other differences, such as ``containerd (2.1.9 / 2.2.0)``, and
     disturbances, such as CPU steal time.
     """
+    first = before.shown
+    second = after.shown
     old = identify(first, experiment)
     new = identify(second, experiment)
     difference = compare(old, new)
@@ -80,17 +83,17 @@ def contrast(first: Reading, second: Reading, experiment: Experiment) -> Contras
         release=tuple(release),
         circumstances=(*_format_software(first, second), *_format_parallel_nodes(first, second)),
     )
-    return combine([differences, list_doubts(first), list_doubts(second)])
+    return combine([differences, list_doubts(before), list_doubts(after)])
 
 
-def list_other_causes(first: Reading, second: Reading, experiment: Experiment) -> list[str]:
+def list_other_causes(first: Pool, second: Pool, experiment: Experiment) -> list[str]:
     """Return the differences, other than Kubernetes, that could explain why two attempts disagree.
 
     Each is a text such as ``containerd (2.1.9 / 2.2.0)``. Unlike :func:`contrast`, this function leaves out
     disturbances, warnings, and how many nodes ran in parallel.
     """
     differences = contrast(first, second, experiment)
-    return replace(differences, circumstances=tuple(_format_software(first, second))).list_differences()
+    return replace(differences, circumstances=tuple(_format_software(first.shown, second.shown))).list_differences()
 
 
 def combine(contrasts: Iterable[Contrast]) -> Contrast:
@@ -102,14 +105,14 @@ def combine(contrasts: Iterable[Contrast]) -> Contrast:
     return Contrast(**{name: tuple(dict.fromkeys(collected)) for name, collected in texts.items()})
 
 
-def list_doubts(attempt: Reading) -> Contrast:
+def list_doubts(attempt: Pool) -> Contrast:
     """Return the reasons to doubt one attempt: disturbances, such as CPU steal time, and warnings.
 
     They are returned as a Contrast so that the caller can merge them with the differences between two attempts.
     """
     causes = [attempt.problem]
-    if attempt.observation is not None:
-        causes.append(by_name[attempt.stage].describe_disturbance(attempt.observation))
+    if attempt.shown.observation is not None:
+        causes.append(by_name[attempt.stage].describe_disturbance(attempt.shown.observation))
     label = attempt.cell.label
     warned = [judgement for judgement in attempt.judgements if judgement.warning]
     return Contrast(

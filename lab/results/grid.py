@@ -35,7 +35,7 @@ from lab.results.choice import (
 )
 from lab.results.identity.compare import Identity, compare
 from lab.results.identity.stored import has_upgrade_path
-from lab.results.pool import pool
+from lab.results.pool import Pool, pool
 from lab.results.reading import Reading
 from lab.results.standing import Standing, State, assess
 from lab.results.store import Attempt
@@ -106,10 +106,10 @@ class ResultGrid[Stored: Attempt]:
     def _list_repetitions(self, head: Candidate[Stored]) -> list[Stored]:
         return drop_copies(other.attempt for other in self.candidates[head.key] if other is head or head.repeats(other))
 
-    def _pool(self, head: Candidate[Stored]) -> Reading:
+    def _pool(self, head: Candidate[Stored]) -> Pool:
         return pool(map(self.read, self._list_repetitions(head)), head.attempt)
 
-    def pool_with_others(self, attempt: Attempt) -> Reading | None:
+    def pool_with_others(self, attempt: Attempt) -> Pool | None:
         """Return the result of an attempt together with all stored ones that have its inputs; None if it is invalid."""
         candidates = self.candidates.get(get_choice_key(attempt), ())
         return next((self._pool(other) for other in candidates if other.attempt.path == attempt.path), None)
@@ -157,7 +157,7 @@ class ResultGrid[Stored: Attempt]:
         return form_groups([standing for standing in self._measured if standing.kind not in refused])
 
     @property
-    def attempts(self) -> list[Reading]:
+    def attempts(self) -> list[Pool]:
         """All attempts that the reports show in their tables, with their values and verdicts."""
         return [attempt for group in self.groups for attempt in group.attempts]
 
@@ -201,9 +201,11 @@ class ResultGrid[Stored: Attempt]:
     def _list_gaps(self, groups: Sequence[Group]) -> list[Standing]:
         attempts = [attempt for group in groups for attempt in group.attempts]
         # A gap goes to a free kind of node, if one has that version.
-        attempts.sort(key=lambda attempt: attempt.environment.must_agree.get("provider") != "local")
-        stored = {(get_facts(attempt), attempt.cell, attempt.stage) for attempt in attempts}
-        columns = [(get_facts(attempt), attempt.cell) for attempt in attempts if not has_upgrade_path(attempt)]
+        attempts.sort(key=lambda attempt: attempt.shown.environment.must_agree.get("provider") != "local")
+        stored = {(get_facts(attempt.shown), attempt.cell, attempt.stage) for attempt in attempts}
+        columns = [
+            (get_facts(attempt.shown), attempt.cell) for attempt in attempts if not has_upgrade_path(attempt.shown)
+        ]
         gaps = []
         for kind, cell in dict.fromkeys(columns):
             absent = [stage for stage in self.stages or () if (kind, cell, stage) not in stored]

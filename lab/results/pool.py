@@ -13,27 +13,70 @@ the node was starved               unknown, and ``--missing`` measures again
 =================================  =========================================
 """
 
-from collections.abc import Iterable, Sequence
-from dataclasses import replace
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass
 
+from lab.core.blame import Blame
 from lab.core.formatting import group_pairs
-from lab.core.model import Judgement, Verdict
+from lab.core.model import Cell, Judgement, Verdict
 from lab.results.choice import drop_copies, get_choice_key, rank
 from lab.results.identity.compare import FLAG_BY_INPUT
-from lab.results.reading import Reading, Tally
+from lab.results.reading import Reading, Verdicts
 from lab.results.store import Attempt
 
 WORST_FIRST = (Verdict.FALSIFIED, Verdict.UNKNOWN, Verdict.MISSED, Verdict.HELD)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Tally:
+    """How the attempts of one stage and version have judged one claim. The newest attempt comes first."""
+
+    verdict: Verdict
+    counted: tuple[Reading, ...]
+    deciding: tuple[Reading, ...]
+    """Those of the ``counted`` attempts that have the ``verdict``."""
+    left_out: tuple[Blame, ...]
+    """For each of the other attempts, why its verdict does not count."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Pool(Verdicts):
+    """All attempts of one stage and version that have the same inputs, with their combined verdicts.
+
+    It has no measured values. A report reads those of all ``members``, or says that it has those of ``shown``.
+    """
+
+    members: tuple[Reading, ...]
+    """Newest first, each with its own verdicts."""
+    shown: Reading
+    """The member whose values a table or chart of a single attempt has."""
+    problem: str
+    judgements: tuple[Judgement, ...]
+    tallies: Mapping[str, Tally]
+    """By claim."""
+
+    @property
+    def cell(self) -> Cell:
+        return self.shown.cell
+
+    @property
+    def stage(self) -> str:
+        return self.shown.stage
+
+    @property
+    def is_reference(self) -> bool:
+        """Whether the attempts ship with the lab."""
+        return self.shown.is_reference
 
 
 def get_worst(verdicts: Iterable[Verdict]) -> Verdict | None:
     return min(verdicts, key=WORST_FIRST.index, default=None)
 
 
-def pool(readings: Iterable[Reading], head: Attempt | None = None) -> Reading:
-    """Return the attempt that reports show, with the verdicts of all these attempts of one stage and version.
+def pool(readings: Iterable[Reading], head: Attempt | None = None) -> Pool:
+    """Combine the verdicts of these attempts of one stage and version.
 
-    Its values are those of an attempt with the ``--reps`` and ``--order`` of ``head``, which by default is the newest.
+    The attempt that reports show has the ``--reps`` and ``--order`` of ``head``, which by default is the newest.
     """
     members = drop_copies(sorted(readings, key=rank))
     head = head or members[0]
@@ -45,20 +88,13 @@ def pool(readings: Iterable[Reading], head: Attempt | None = None) -> Reading:
         judgement, tallies[claim] = _combine(verdicts, shown)
         judgements.append(judgement)
     failed = _find_failure(members)
-    return replace(
-        shown,
-        judgements=tuple(judgements),
-        problem=failed.problem if failed else "",
-        blame=failed.blame if failed else None,
-        pooled=tuple(members),
-        tallies=tallies,
-    )
+    problem = failed.problem if failed else ""
+    return Pool(members=tuple(members), shown=shown, problem=problem, judgements=tuple(judgements), tallies=tallies)
 
 
-def pool_run(readings: Iterable[Reading]) -> list[Reading]:
+def pool_run(readings: Iterable[Reading]) -> list[Pool]:
     """Return one result for each stage and version among the attempts that one run has measured or reused."""
-    members = (member for reading in readings for member in reading.members)
-    return [pool(same) for same in group_pairs((get_choice_key(member), member) for member in members).values()]
+    return [pool(same) for same in group_pairs((get_choice_key(member), member) for member in readings).values()]
 
 
 def _has_same_flags(attempt: Reading, other: Attempt) -> bool:

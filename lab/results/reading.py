@@ -4,7 +4,7 @@ Parsed values and verdicts are never stored, so a fix in a parser also applies t
 """
 
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, field, fields, replace
+from dataclasses import dataclass, fields, replace
 from functools import partial
 from typing import Any
 
@@ -30,23 +30,36 @@ Examples are a setting in cases.toml that the stage overrode, and a LimitRange t
 """
 
 
+class Verdicts:
+    """The verdicts of a stage on one version, and the ``problem`` with which it failed, if any."""
+
+    __slots__ = ()
+    problem: str
+    judgements: tuple[Judgement, ...]
+
+    @property
+    def is_complete(self) -> bool:
+        """Whether the stage ended without a problem and no verdict is UNKNOWN."""
+        if self.problem:
+            return False
+        return all(judgement.verdict is not Verdict.UNKNOWN for judgement in self.judgements)
+
+    @property
+    def exit_code(self) -> int:
+        """The exit code that a run would have if this were its only result.
+
+        A failed stage gives the code for UNKNOWN (3), even if CLAIM.md has no claim about the stage.
+        """
+        codes = [get_exit_code(judgement.verdict) for judgement in self.judgements]
+        if not self.is_complete:
+            codes.append(EXIT_UNKNOWN)
+        return combine_exit_codes(codes)
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Tally:
-    """How the attempts of one stage and version have judged one claim. The newest attempt comes first."""
-
-    verdict: Verdict
-    counted: tuple[Reading, ...]
-    deciding: tuple[Reading, ...]
-    """Those of the ``counted`` attempts that have the ``verdict``."""
-    left_out: tuple[Blame, ...]
-    """For each of the other attempts, why its UNKNOWN does not count."""
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Reading(Attempt):
+class Reading(Attempt, Verdicts):
     """One attempt of a stage, with the values and the verdicts that were computed from its raw output.
 
-    In a table, the verdicts and the problem are those of all its ``members``, and the values those of one of them.
     The fields for those values and verdicts are explained in :class:`lab.claims.judge.Judged`.
     """
 
@@ -64,19 +77,6 @@ class Reading(Attempt):
     """Who can have caused the ``problem``."""
     decided_effects: frozenset[str] = frozenset()
     decided_usage: frozenset[str] = frozenset()
-    pooled: tuple[Reading, ...] = field(default=(), compare=False, repr=False)
-    tallies: Mapping[str, Tally] = field(default=frozendict(), compare=False, repr=False)
-    """By claim. Only the result of :func:`lab.results.pool.pool` has these, and the ``pooled`` attempts."""
-
-    @property
-    def members(self) -> tuple[Reading, ...]:
-        """The attempts from which the verdicts come, newest first, each with its own verdicts."""
-        return self.pooled or (self,)
-
-    @property
-    def shown(self) -> Reading:
-        """The one of the ``members`` from which the values come."""
-        return next(member for member in self.members if member.path == self.path)
 
     @property
     def counts(self) -> bool:
@@ -86,24 +86,6 @@ class Reading(Attempt):
     @property
     def falsifies(self) -> bool:
         return any(judgement.verdict is Verdict.FALSIFIED for judgement in self.judgements)
-
-    @property
-    def is_complete(self) -> bool:
-        """Whether the stage ended without a problem and no verdict is UNKNOWN."""
-        if self.problem:
-            return False
-        return all(judgement.verdict is not Verdict.UNKNOWN for judgement in self.judgements)
-
-    @property
-    def exit_code(self) -> int:
-        """The exit code that a run would have if this were its only attempt.
-
-        A failed stage gives the code for UNKNOWN (3), even if CLAIM.md has no claim about the stage.
-        """
-        codes = [get_exit_code(judgement.verdict) for judgement in self.judgements]
-        if not self.is_complete:
-            codes.append(EXIT_UNKNOWN)
-        return combine_exit_codes(codes)
 
 
 def read(attempt: Attempt, claims: history.ClaimFile, experiment: Experiment | None = None) -> Reading:

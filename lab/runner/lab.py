@@ -18,6 +18,7 @@ from lab.results.cached import CachedStore
 from lab.results.grid import ResultGrid, build_grid
 from lab.results.identity import eviction_threshold, node_setup
 from lab.results.identity.compare import Identity, identify_plan
+from lab.results.pool import Pool, pool
 from lab.results.reading import Reading, read
 from lab.results.store import Attempt, Store
 from lab.runner.cores import Cpus
@@ -66,10 +67,10 @@ class Lab:
             return self.store.read(attempt, self.claims, self.experiment)
         return read(attempt, self.claims, self.experiment)
 
-    def pool_with_others(self, reading: Reading) -> Reading:
+    def pool_with_others(self, reading: Reading) -> Pool:
         """Return the result of an attempt together with all stored ones that have its inputs."""
         grid = build_grid(self.store.attempts(stage=reading.stage), self.experiment, self.claims.stages, self.read)
-        return grid.pool_with_others(reading) or reading
+        return grid.pool_with_others(reading) or pool([reading])
 
     def announce_result(self, reading: Reading) -> None:
         """Log one line with the verdicts of a stage that has just been measured, if ``announces_results`` is set."""

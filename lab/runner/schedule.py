@@ -13,9 +13,8 @@ from itertools import product
 lazy import psutil
 
 from lab.nodes.preflight import CONTROL_PLANE_MIB
-from lab.results.reading import Reading
+from lab.results.pool import Pool
 from lab.results.standing import Standing, State
-from lab.results.store import Attempt
 from lab.runner import cores
 from lab.runner.lab import Lab
 from lab.runner.plan import Plan
@@ -57,12 +56,12 @@ def keep_worker_threshold(standings: Sequence[Standing], lab: Lab) -> list[Stand
     ]
 
 
-def list_reusable(standings: Sequence[Standing]) -> list[Reading]:
+def list_reusable(standings: Sequence[Standing]) -> list[Pool]:
     """Return the attempts that `lab run --missing` reuses instead of measuring again."""
     return [standing.attempt for standing in standings if standing.attempt and not standing.needs_run]
 
 
-def find_current(plan: Plan, lab: Lab) -> list[Reading]:
+def find_current(plan: Plan, lab: Lab) -> list[Pool]:
     """Return the attempts that are current (up to date), so that a command can reuse them.
 
     The results that ship with the lab count too. Measurements that the lab took with an earlier method are left out,
@@ -72,7 +71,7 @@ def find_current(plan: Plan, lab: Lab) -> list[Reading]:
     return list_reusable([standing for standing in standings if standing.state is State.CURRENT])
 
 
-def drop_measured(plan: Plan, reused: Sequence[Attempt]) -> Plan:
+def drop_measured(plan: Plan, reused: Sequence[Pool]) -> Plan:
     """Return the plan without the measurements that ``reused`` already provides."""
     return _drop_idle(replace(plan, reused=frozenset((attempt.cell, attempt.stage) for attempt in reused)))
 

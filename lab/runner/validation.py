@@ -268,7 +268,7 @@ def explain_conflicts(plan: Plan, lab: Lab) -> list[str]:
     stages = ", ".join(dict.fromkeys(standing.stage for standing in conflicts))
     cells = ", ".join(dict.fromkeys(standing.cell.label for standing in conflicts))
     inputs = [name for standing in conflicts for name in standing.changes]
-    names = name_edits(inputs, [standing.attempt for standing in conflicts if standing.attempt], lab.experiment)
+    names = name_edits(inputs, [standing.attempt.shown for standing in conflicts if standing.attempt], lab.experiment)
     text = (
         f"{stages} of {cells} had other inputs ({names}), so the summary will refuse the results with exit code 4; "
         "add those versions to this run, or use --results"

@@ -20,6 +20,7 @@ from lab.experiment.loading import read_experiment
 from lab.report.analysis import build_analyses
 from lab.report.ending.tables import build_verdicts_table
 from lab.report.summary import remarks
+from lab.results.pool import pool_run
 from lab.results.reading import read_all
 from lab.results.store import Store
 from lab.results.tables import group_attempts
@@ -474,7 +475,7 @@ def test_a_step_that_was_not_taken_does_not_show_that_no_pod_hangs():
 def test_a_report_gives_the_reason_of_the_cluster_once_for_each_pod():
     claims = history.read(FOLDER / "CLAIM.md")
     readings = read_all([ATTEMPT], claims)
-    (analysis,) = build_analyses(group_attempts(readings, EXPERIMENT), claims.claims, EXPERIMENT)
+    (analysis,) = build_analyses(group_attempts(pool_run(readings), EXPERIMENT), claims.claims, EXPERIMENT)
     _, rows = build_verdicts_table(analysis, with_held=True, with_values=True)
 
     assert str(rows).count("Insufficient memory") == 1

@@ -14,6 +14,7 @@ from lab.report.ending import tables as terminal
 from lab.report.ending.result_line import describe_result
 from lab.report.opening import find_answer, format_opening, format_title
 from lab.report.summary import remarks
+from lab.results.pool import pool_run
 from lab.results.reading import read_all
 from lab.results.store import Store
 from lab.results.tables import group_attempts
@@ -35,7 +36,7 @@ def readings():
 
 def find(readings, *labels, claims=CLAIMS.claims):
     chosen = [reading for reading in readings if reading.cell.label in labels]
-    return build_analyses(group_attempts(chosen, EXPERIMENT), claims, EXPERIMENT)[0]
+    return build_analyses(group_attempts(pool_run(chosen), EXPERIMENT), claims, EXPERIMENT)[0]
 
 
 def change(readings, label, claim, verdict, **values):
@@ -73,7 +74,7 @@ def measure_on_two_kinds(readings, local, remote):
         if reading.cell.label == remote:
             facts = {**reading.environment.must_agree, "provider": "digitalocean"}
             chosen[position] = replace(reading, environment=replace(reading.environment, must_agree=facts))
-    analyses = build_analyses(group_attempts(chosen, EXPERIMENT), CLAIMS.claims, EXPERIMENT)
+    analyses = build_analyses(group_attempts(pool_run(chosen), EXPERIMENT), CLAIMS.claims, EXPERIMENT)
     return next(analysis for analysis in analyses if analysis.group.facts["provider"] == "local")
 
 
@@ -99,7 +100,7 @@ def test_the_first_claim_opens_whichever_kind_of_node_has_it(readings):
 
 def test_the_reference_does_not_speak_for_a_user_with_current_results(readings):
     measured = [replace(reading, is_reference=False) for reading in readings if reading.cell.label == FIXED]
-    groups = [*group_attempts(measured, EXPERIMENT), find(readings, AFFECTED).group]
+    groups = [*group_attempts(pool_run(measured), EXPERIMENT), find(readings, AFFECTED).group]
     analysis, _ = build_analyses(groups, CLAIMS.claims, EXPERIMENT)
     assert format_title(analysis).startswith("On Kubernetes 1.37 a pod")
 
@@ -171,7 +172,9 @@ def test_the_build_time_opens_with_the_measured_factor_although_it_missed_the_pr
     experiment = read_experiment(folder)
     claims = history.read(folder / "CLAIM.md")
     attempts = [attempt for attempt in Store(folder / "results").attempts() if attempt.is_reference]
-    (analysis,) = build_analyses(group_attempts(read_all(attempts, claims), experiment), claims.claims, experiment)
+    (analysis,) = build_analyses(
+        group_attempts(pool_run(read_all(attempts, claims)), experiment), claims.claims, experiment
+    )
 
     assert "1 missed its prediction" in analysis.count()
     assert " 4.7 times as long" in find_answer(analysis).text

@@ -95,6 +95,7 @@ def _execute(flags: Flags) -> int:
 
     # If the run ends abruptly, the report of an earlier one must not pass for its result.
     write_junit([], requested, flags.junit)
+    shown = [result.shown for result in reused]
     kept: list[str] = []
     failures: list[CellFailure] = []
     with console.closing_lines(kept, to_stderr=flags.as_json):
@@ -105,13 +106,13 @@ def _execute(flags: Flags) -> int:
             raise
         except (Interrupted, LabError, OSError) as error:
             with answer_signals(console.note, "the run has already stopped"):
-                code = replace(report, failures=failures).show_early_end(error, reused)
+                code = replace(report, failures=failures).show_early_end(error, shown)
                 is_build = isinstance(error, NodeBuildError)
                 cause = mask_secrets(str(error))
                 tell_worker([CellFailure(cell=cell, cause=cause, is_build=is_build) for cell in pending.cells])
                 return code
         tell_worker(failures)
-        return combine_exit_codes([code, replace(report, failures=failures).show(reused)])
+        return combine_exit_codes([code, replace(report, failures=failures).show(shown)])
 
 
 def _show_plan(lines: Sequence[str], plan: Plan, lab: Lab, flags: Flags) -> None:

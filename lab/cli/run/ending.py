@@ -11,8 +11,8 @@ from lab.core.formatting import group_pairs
 from lab.core.model import Cell, LabError, ParseError
 from lab.parsers.starvation import Waits
 from lab.report.omissions import describe_stages
+from lab.results.pool import Pool
 from lab.results.reading import Reading
-from lab.results.store import Attempt
 from lab.results.tables import group_attempts
 from lab.runner.failures import CellFailure
 from lab.runner.lab import Lab
@@ -34,7 +34,7 @@ class RunEnding:
     plan: Plan
     lab: Lab
     flags: Flags
-    readings: Sequence[Reading]
+    readings: Sequence[Pool]
     failures: Sequence[CellFailure] = ()
 
     def describe_progress(self) -> list[str]:
@@ -98,7 +98,7 @@ class RunEnding:
             flags = replace(flags, parallel=1)
         # The JUnit file of these stages would replace one with the failures of the others.
         repetition = format_run(replace(flags, stages=[",".join(stages)], junit=None), provider)
-        if flags.quick or not all(reading.is_counted for reading in self.readings):
+        if flags.quick or not all(reading.shown.is_counted for reading in self.readings):
             # --missing reuses only attempts that count.
             return [f"Next: {advice}", repetition]
         reusable = self._find_reusable()
@@ -127,7 +127,7 @@ class RunEnding:
         return set()
 
 
-def list_unmeasured(attempts: Sequence[Attempt], plan: Plan) -> list[tuple[Cell, str]]:
+def list_unmeasured(attempts: Sequence[Pool], plan: Plan) -> list[tuple[Cell, str]]:
     stored = {(attempt.cell, attempt.stage) for attempt in attempts}
     planned = [(cell, stage.name) for cell in plan.cells for stage in plan.stages]
     return [place for place in planned if place not in stored]

@@ -30,7 +30,7 @@ from lab.report.summary.remarks import list_notes
 from lab.report.tips import advise_on_times
 from lab.results.choice import get_facts
 from lab.results.grid import ResultGrid
-from lab.results.pool import pool_run
+from lab.results.pool import Pool, pool, pool_run
 from lab.results.reading import Reading
 from lab.results.store import Attempt, Store
 from lab.results.tables import group_attempts
@@ -86,14 +86,14 @@ class RunReport:
         console.note("\n".join([*causes, *ending.describe_progress(), *advice]))
         return code
 
-    def _read_results(self, reused: Sequence[Attempt]) -> list[Reading]:
+    def _read_results(self, reused: Sequence[Attempt]) -> list[Pool]:
         """Return a result for each stage and version. ``--missing`` reuses all earlier attempts that count."""
         results = pool_run(read_results(self.plan, self.lab, reused))
         if not self.flags.missing:
             return results
         return _add_earlier(results, self.lab.build_grid(self.plan.stages))
 
-    def build_ending(self, readings: Sequence[Reading]) -> RunEnding:
+    def build_ending(self, readings: Sequence[Pool]) -> RunEnding:
         return RunEnding(plan=self.plan, lab=self.lab, flags=self.flags, readings=readings, failures=self.failures)
 
     def _say(self, text: str) -> None:
@@ -108,7 +108,7 @@ class RunReport:
         for line in lines:
             show(line)
 
-    def _show_results(self, readings: Sequence[Reading], reused: Sequence[Attempt]) -> None:
+    def _show_results(self, readings: Sequence[Pool], reused: Sequence[Attempt]) -> None:
         if self.flags.as_json:
             console.show_json(serialize_verdicts(readings))
         alone = self._analyze_alone(readings)
@@ -119,7 +119,8 @@ class RunReport:
             self._show_run(alone, readings, News(), ending, reused)
             self._show_lines(next_step or self._suggest_next_step())
             return
-        reader = Reader(self.lab.experiment, self.flags, readings, is_validated=True)
+        attempts = [result.shown for result in readings]
+        reader = Reader(self.lab.experiment, self.flags, attempts, is_validated=True)
         try:
             analyses, grid = update_summary(reader, self.lab.store)
         except (ResultsError, OSError) as error:
@@ -133,15 +134,15 @@ class RunReport:
         shown = _select_containing(analyses, results) or self._analyze_alone(results)
         self._show_run(shown, results, self._find_news(results, grid), ending, reused, analyses)
         self._describe_summary(analyses, grid, readings)
-        if get_facts(readings[0]) in grid.find_better_kinds():
+        if get_facts(readings[0].shown) in grid.find_better_kinds():
             next_step = []
         if not next_step and not self._is_silent() and (reruns := plan_return(grid, reused)):
-            next_step = [RETURN, *(run_again.format_rerun(rerun, self.flags, readings) for rerun in reruns)]
+            next_step = [RETURN, *(run_again.format_rerun(rerun, self.flags, attempts) for rerun in reruns)]
         if not next_step and not self._is_silent():
             next_step = describe_gaps(grid) + reader.advise(grid, self.lab.store)
         self._show_lines(next_step or self._suggest_next_step())
 
-    def _analyze_alone(self, readings: Sequence[Reading]) -> list[Analysis]:
+    def _analyze_alone(self, readings: Sequence[Pool]) -> list[Analysis]:
         """Return the analyses of these results, without the other stages and versions of the summary."""
         experiment = self.lab.experiment
         stages = {stage.name for stage in self.plan.stages}
@@ -149,19 +150,19 @@ class RunReport:
         analyses = build_analyses(group_attempts(readings, experiment, self.lab.claims.stages), claims, experiment)
         return [replace(analysis, is_partial=True) for analysis in analyses]
 
-    def _find_news(self, results: Sequence[Reading], grid: ResultGrid[Reading]) -> News:
+    def _find_news(self, results: Sequence[Pool], grid: ResultGrid[Reading]) -> News:
         replaced = {}
         for result in results:
             own = [attempt for attempt in result.members if attempt.run_id == self.plan.run_id and attempt.is_counted]
             previous = grid.find_previous(own[-1]) if own else None
             if previous and all(previous.measurement != attempt.measurement for attempt in result.members):
-                replaced[result.cell, result.stage] = grid.pool_with_others(previous) or previous
+                replaced[result.cell, result.stage] = grid.pool_with_others(previous) or pool([previous])
         return News(run_id=self.plan.run_id, replaced=replaced)
 
     def _show_run(
         self,
         analyses: Sequence[Analysis],
-        results: Sequence[Reading],
+        results: Sequence[Pool],
         news: News,
         ending: RunEnding,
         reused: Sequence[Attempt],
@@ -188,15 +189,15 @@ class RunReport:
         if reused:
             self._say(f"--missing reused {count(len(reused), 'result')} of earlier runs.")
         if not self.plan.options.quick:
-            for reason in dict.fromkeys(reason for reading in readings for reason in reading.exclusion_reasons):
+            for reason in dict.fromkeys(reason for reading in readings for reason in reading.shown.exclusion_reasons):
                 self._say(f"Not counted: {reason}.")
         elif readings:
             self._say(f"A quick run does not count. Raw output: {self.lab.store.root / '_smoke'}")
 
-    def _show_analysis(self, analysis: Analysis, news: News, readings: Sequence[Reading]) -> None:
+    def _show_analysis(self, analysis: Analysis, news: News, readings: Sequence[Pool]) -> None:
         """Print the closing table, and details only about the ``readings`` of this run."""
-        paths = {reading.path for reading in readings}
-        attempts = [attempt for attempt in analysis.group.attempts if attempt.path in paths]
+        paths = {reading.shown.path for reading in readings}
+        attempts = [attempt for attempt in analysis.group.attempts if attempt.shown.path in paths]
         is_brief = self._is_brief()
         # The values of a quick run appear in no summary.
         effects = [] if self.plan.options.quick else analysis.effects(analysis.group.cells)
@@ -207,10 +208,10 @@ class RunReport:
                 _show_stage(analysis, stage)
         closing.show_answer(analysis, news, with_held=not is_brief, with_values=not is_brief)
         _explain_unknown(analysis, attempts, detailed)
-        typer.echo(format_upgrades(attempts, self.lab.experiment), nl=False)
+        typer.echo(format_upgrades([result.shown for result in attempts], self.lab.experiment), nl=False)
 
     def _describe_summary(
-        self, analyses: Sequence[Analysis], grid: ResultGrid[Reading], readings: Sequence[Reading]
+        self, analyses: Sequence[Analysis], grid: ResultGrid[Reading], readings: Sequence[Pool]
     ) -> None:
         for text in describe_omissions(grid):
             self._say(text)
@@ -223,7 +224,7 @@ class RunReport:
         if not self._is_brief() and not self._is_silent():
             for analysis in _select_containing(analyses, readings):
                 self._show_lines(advise_on_times(analysis, self._list_location_arguments()))
-        if any(reading.is_counted for reading in readings):
+        if any(reading.shown.is_counted for reading in readings):
             self._say(f"Summary: {self.lab.store.root / 'summary.md'}")
 
     def _suggest_next_step(self) -> list[str]:
@@ -264,17 +265,17 @@ class RunReport:
         return article.is_bundled_text(self.lab.claims.text)
 
 
-def _add_earlier[Stored: Attempt](readings: Sequence[Reading], grid: ResultGrid[Stored]) -> list[Reading]:
+def _add_earlier[Stored: Attempt](readings: Sequence[Pool], grid: ResultGrid[Stored]) -> list[Pool]:
     """Return each result together with all stored attempts that have its inputs."""
-    return [grid.pool_with_others(reading) or reading for reading in readings]
+    return [grid.pool_with_others(reading.shown) or reading for reading in readings]
 
 
-def _select_containing(analyses: Sequence[Analysis], readings: Sequence[Reading]) -> list[Analysis]:
+def _select_containing(analyses: Sequence[Analysis], readings: Sequence[Pool]) -> list[Analysis]:
     """Return the analyses of the summary that show these attempts, or none if it leaves one out."""
-    paths = {reading.path for reading in readings}
+    paths = {reading.shown.path for reading in readings}
     selected = []
     for analysis in analyses:
-        if shown := paths.intersection(attempt.path for attempt in analysis.group.attempts):
+        if shown := paths.intersection(attempt.shown.path for attempt in analysis.group.attempts):
             selected.append(analysis)
             paths -= shown
     return [] if paths else selected
@@ -316,7 +317,7 @@ def _list_notes(analysis: Analysis, stage: str) -> list[str]:
     return list_notes(analysis, analysis.group.tables[stage], with_problems=False, with_remarks=is_verbose())
 
 
-def _explain_unknown(analysis: Analysis, attempts: Sequence[Reading], detailed: Collection[str]) -> None:
+def _explain_unknown(analysis: Analysis, attempts: Sequence[Pool], detailed: Collection[str]) -> None:
     """Print what the stages with an UNKNOWN verdict or a problem have recorded about it."""
     by_stage = group_pairs((attempt.stage, attempt) for attempt in attempts if not attempt.is_complete)
     for stage, incomplete in by_stage.items():

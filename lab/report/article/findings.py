@@ -67,7 +67,7 @@ def _build_finding(analysis: Analysis, claim: Claim, row: EffectRow, cells: Sequ
     compared = []
     for cell, outcome in zip(cells, outcomes, strict=True):
         attempt = attempts.get(cell.name)
-        view = attempt.view if attempt else None
+        view = attempt.shown.view if attempt else None
         compared.append(_compare_effect(claim, cell, view or {}, outcome))
     if not any(outcome.published for outcome in compared):
         return plain

@@ -97,7 +97,7 @@ def _describe_setup(analysis: Analysis, findings: Sequence[FindingRow]) -> str:
     differences = []
     for attempt in analysis.group.attempts:
         if attempt.stage in stages:
-            differences += _list_differences(attempt)
+            differences += _list_differences(attempt.shown)
     if not differences:
         return "The recorded setup is the article's."
     return f"The setup differs from the article's in {join_with_and(list(dict.fromkeys(differences)))}."

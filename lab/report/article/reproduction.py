@@ -10,8 +10,7 @@ from lab.report import article_claims as article
 from lab.report import article_values
 from lab.report.analysis import Analysis
 from lab.report.versions import name_in_sentence
-from lab.results.pool import get_worst
-from lab.results.reading import Reading
+from lab.results.pool import Pool, get_worst
 
 CellsByStage = Mapping[str, Sequence[Cell]]
 PASSING = (Verdict.HELD, Verdict.MISSED)
@@ -41,7 +40,7 @@ def list_sentences(analysis: Analysis) -> list[str]:
 
     Only a cell with the bug can reproduce a finding. One with the fix reproduces what the article measured with it.
     """
-    counted = [attempt for attempt in analysis.group.attempts if attempt.is_counted and not attempt.quick]
+    counted = [attempt for attempt in analysis.group.attempts if attempt.shown.is_counted and not attempt.shown.quick]
     results = list_results(analysis, counted)
     digests = {claim.digest for finding in article.FINDINGS for claim in article.list_claims(finding)}
     has_own_pods = not any(article_values.has_same_pods(analysis.group.tables[result.stage]) for result in results)
@@ -75,7 +74,7 @@ def list_sentences(analysis: Analysis) -> list[str]:
     return sentences
 
 
-def list_results(analysis: Analysis, readings: Sequence[Reading]) -> list[Result]:
+def list_results(analysis: Analysis, readings: Sequence[Pool]) -> list[Result]:
     """Return what these attempts say about each finding, in the cells that have the bug or its fix."""
     attempts = {(attempt.stage, attempt.cell): attempt for attempt in readings}
     cells = [cell for cell in analysis.ordered_cells if article.has_bug(cell) or article.has_fix(cell)]
@@ -89,7 +88,7 @@ def list_results(analysis: Analysis, readings: Sequence[Reading]) -> list[Result
     return results
 
 
-def _judge(finding: article.Finding, attempt: Reading) -> Verdict | None:
+def _judge(finding: article.Finding, attempt: Pool) -> Verdict | None:
     verdicts = {(judgement.claim, judgement.claim_digest): judgement.verdict for judgement in attempt.judgements}
     keys = [(claim.id, claim.digest) for claim in article.list_claims(finding) if applies(claim, attempt.cell)]
     if any(key not in verdicts for key in keys):

@@ -15,6 +15,7 @@ from lab.report.effect_values import read_effect
 from lab.report.published import Key, Point, read_published
 from lab.report.versions import REFERENCE
 from lab.results.contrast import get_parameters
+from lab.results.pool import Pool, pool
 from lab.results.reading import Reading
 from lab.stages import by_name
 from lab.stages.common.values.declarations import SAMPLED, SECONDS, Rule, Value
@@ -57,7 +58,7 @@ class CellResults:
     rules: Mapping[Key, Rule] = field(default_factory=dict)
     descriptions: Mapping[Key, Description] = field(default_factory=dict)
     effects: Mapping[str, EffectValue] = field(default_factory=dict)
-    attempts: Mapping[str, Reading] = field(default_factory=dict)
+    attempts: Mapping[str, Pool] = field(default_factory=dict)
     """By stage. Published values have none."""
     repetitions: Mapping[str, int] = field(default_factory=dict)
     """By stage."""
@@ -102,7 +103,7 @@ class Side:
     @property
     def measurements(self) -> set[tuple[Cell, str, str]]:
         """What identifies its attempts, in whichever folder they are."""
-        return {attempt.measurement for cell in self.cells for attempt in cell.attempts.values()}
+        return {attempt.shown.measurement for cell in self.cells for attempt in cell.attempts.values()}
 
     @property
     def title(self) -> str:
@@ -113,10 +114,10 @@ class Side:
 def build_side(name: str, analyses: Sequence[Analysis], cells: Sequence[Cell]) -> Side:
     """Collect the results of some cells from the analyses of one environment."""
     attempts = _list_attempts(analyses, cells)
-    observed = [attempt for attempt in attempts if attempt.observation is not None]
+    observed = [attempt for attempt in attempts if attempt.shown.observation is not None]
     inputs = dict(analyses[0].group.facts)
     for attempt in observed:
-        inputs |= get_parameters(attempt)
+        inputs |= get_parameters(attempt.shown)
     measured = []
     for cell in cells:
         results = _collect_points(cell, [attempt for attempt in attempts if attempt.cell.name == cell.name])
@@ -127,11 +128,11 @@ def build_side(name: str, analyses: Sequence[Analysis], cells: Sequence[Cell]) -
 
 
 def build_attempt_side(attempt: Reading) -> Side:
-    cell = _collect_points(attempt.cell, [attempt])
+    cell = _collect_points(attempt.cell, [pool([attempt])])
     return Side(name=attempt.cell.label, cells=[cell], inputs={})
 
 
-def _list_attempts(analyses: Sequence[Analysis], cells: Sequence[Cell]) -> list[Reading]:
+def _list_attempts(analyses: Sequence[Analysis], cells: Sequence[Cell]) -> list[Pool]:
     """Return the attempts of some cells, in the order of the stages. Outdated ones keep their claims' warnings."""
     names = {cell.name for cell in cells}
     attempts = []
@@ -142,16 +143,16 @@ def _list_attempts(analyses: Sequence[Analysis], cells: Sequence[Cell]) -> list[
     return attempts
 
 
-def _collect_points(cell: Cell, attempts: Sequence[Reading]) -> CellResults:
+def _collect_points(cell: Cell, attempts: Sequence[Pool]) -> CellResults:
     points: dict[Key, list[Point]] = {}
     units: dict[Key, str] = {}
     rules: dict[Key, Rule] = {}
     descriptions: dict[Key, Description] = {}
     repetitions: dict[str, int] = {}
     for attempt in attempts:
-        if attempt.observation is None:
+        if attempt.shown.observation is None:
             continue
-        for value in by_name[attempt.stage].values(attempt.observation):
+        for value in by_name[attempt.stage].values(attempt.shown.observation):
             if value.value is None or not value.rule.is_compared:
                 continue
             key = (attempt.stage, value.pod, value.quantity)
@@ -186,7 +187,7 @@ def _collect_effects(cell: Cell, analyses: Sequence[Analysis]) -> dict[str, Effe
         shown = {claim.effect.label: claim.effect.show for claim in analysis.claims if claim.effect}
         for row in analysis.effects([cell]):
             # The effect is that of the attempt whose values are compared.
-            text, good = read_effect(row.claim, analysis.index_attempts(row.stage)[cell.name].shown)
+            text, good = read_effect(row.claim, pool([analysis.index_attempts(row.stage)[cell.name].shown]))
             times = frozenset(name for name in _list_names(shown[row.label]) if name.endswith(SECONDS))
             reads_samples = SAMPLES in _list_names(shown[row.label])
             effects[row.label] = EffectValue(text, good, row.stage, analysis.group.is_reference, times, reads_samples)

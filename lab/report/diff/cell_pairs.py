@@ -9,7 +9,7 @@ from itertools import product
 
 from lab.core.model import Cell
 from lab.report.changes.sides import CellResults
-from lab.results.reading import Reading
+from lab.results.pool import Pool
 
 Pair = tuple[CellResults, CellResults]
 
@@ -51,12 +51,12 @@ def _get_match_key(cell: Cell) -> tuple[int, tuple[str, ...]]:
     return cell.minor, cell.changes
 
 
-def list_shared(pairs: Sequence[Pair]) -> list[Reading]:
+def list_shared(pairs: Sequence[Pair]) -> list[Pool]:
     """Return the attempts that would be compared with themselves, or with a copy in another folder."""
     shared = []
     for left, right in pairs:
-        others = {attempt.measurement for attempt in right.attempts.values()}
-        shared += [attempt for attempt in left.attempts.values() if attempt.measurement in others]
+        others = {attempt.shown.measurement for attempt in right.attempts.values()}
+        shared += [attempt for attempt in left.attempts.values() if attempt.shown.measurement in others]
     return shared
 
 

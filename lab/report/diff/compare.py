@@ -30,6 +30,7 @@ from lab.report.published import Key, Point
 from lab.responses.differences import Difference, Direction, Impact, compare_answers, pair_answers
 from lab.responses.documents import Answers, Source, read_answers
 from lab.results.contrast import Contrast, combine, contrast, format_changes, list_doubts
+from lab.results.pool import Pool
 from lab.results.reading import Reading
 from lab.stages.common.values.declarations import EXACT, SAMPLED, Rule
 from lab.stages.common.values.pod_values import CLASS_FIELDS
@@ -90,7 +91,7 @@ class Diff:
     rows: Sequence[Quantity]
     contrast: Contrast
     answers: Sequence[ComparedAnswers] = ()
-    shared: Sequence[Reading] = ()
+    shared: Sequence[Pool] = ()
     """The attempts that are on both sides. They are left out, unless both sides are the same in all."""
     is_with_itself: bool = False
     """Whether nothing remains without them."""
@@ -273,12 +274,12 @@ def _list_slowed_attempts(rows: Sequence[Quantity], pairs: Sequence[Pair], label
     for pair, label in zip(pairs, labels, strict=True):
         for cell in pair:
             attempts += [attempt for stage, attempt in cell.attempts.items() if (stage, label) in slowed]
-    return [attempt for attempt in attempts if not attempt.is_reference]
+    return [attempt.shown for attempt in attempts if not attempt.is_reference]
 
 
 def _are_copies(a: Side, b: Side) -> bool:
     """Two names of one version, such as 1.37 and v1.37.1, are no copies: their user expects two results."""
-    old, new = ({attempt.path for cell in side.cells for attempt in cell.attempts.values()} for side in (a, b))
+    old, new = ({attempt.shown.path for cell in side.cells for attempt in cell.attempts.values()} for side in (a, b))
     return a.measurements == b.measurements and (old != new or len(a.cells) > 1)
 
 
@@ -293,7 +294,7 @@ def compare_attempts(a: Side, b: Side, find: FindSubject) -> Diff:
 
 def _find_subjects(pairs: Sequence[Pair], experiment: Experiment, root: Path) -> dict[str, FindSubject]:
     cells = [cell for pair in pairs for cell in pair]
-    attempts = group_pairs(item for cell in cells for item in cell.attempts.items())
+    attempts = group_pairs((stage, result.shown) for cell in cells for stage, result in cell.attempts.items())
     stages = {*attempts, *(stage for cell in cells for stage, _, _ in cell.points)}
     return {stage: ExperimentSubjects(experiment, attempts.get(stage, ()), root).find for stage in stages}
 
@@ -321,8 +322,8 @@ def _compare_answers(
         for stage in [stage for stage in left.attempts if stage in right.attempts]:
             first = left.attempts[stage]
             second = right.attempts[stage]
-            if first.observation is not None and second.observation is not None:
-                compared.append(_compare_stage(first, second, label, subjects[stage]))
+            if first.shown.observation is not None and second.shown.observation is not None:
+                compared.append(_compare_stage(first.shown, second.shown, label, subjects[stage]))
     return compared
 
 
@@ -395,7 +396,8 @@ def _can_cores_explain(key: Key, rule: Rule, left: CellResults, right: CellResul
     if not (description.time_name and old and new) or description.time_name in shared_cores.TIMERS:
         return False
     stage, _, _ = key
-    return shared_cores.can_explain((old, new), (left.attempts.get(stage), right.attempts.get(stage)), rule)
+    first, second = (cell.attempts[stage].shown if stage in cell.attempts else None for cell in (left, right))
+    return shared_cores.can_explain((old, new), (first, second), rule)
 
 
 def _compare_quantities(a: Side, b: Side, pairs: Sequence[Pair], labels: Sequence[str]) -> list[Quantity]:
@@ -468,7 +470,7 @@ def _contrast_with_published(a: Side, b: Side, pairs: Sequence[Pair]) -> Contras
     for left, right in pairs:
         for attempt in (*left.attempts.values(), *right.attempts.values()):
             contrasts.append(list_doubts(attempt))
-            if attempt.stage in digests and hash_pods(attempt) != digests[attempt.stage]:
+            if attempt.stage in digests and hash_pods(attempt.shown) != digests[attempt.stage]:
                 contrasts.append(Contrast(inputs=(f"the pods of {attempt.stage}",)))
     return combine(contrasts)
 

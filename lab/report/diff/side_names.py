@@ -55,7 +55,7 @@ def _is_with_itself(pair: Sequence[Option]) -> bool:
 def _rank_environment(analysis: Analysis) -> tuple[object, ...]:
     """A comparison is about what the user has measured last, and not about the fullest table."""
     groups = [group for group in analysis.groups_of_owner if group.origin == analysis.group.origin]
-    newest = min(rank(attempt) for group in groups for attempt in group.attempts)
+    newest = min(rank(attempt.shown) for group in groups for attempt in group.attempts)
     return analysis.group.is_reference, not any(group.is_current for group in groups), newest
 
 
@@ -149,11 +149,11 @@ def _list_own_elsewhere(shown: Analysis, cells: Sequence[Cell], analyses: Sequen
 
 def _name_by_run(analysis: Analysis, folder: str) -> str:
     """Return the name that selects an environment of a folder: ``results:20270104T151335Z-3845``."""
-    return f"{folder}:{max(attempt.run_id for attempt in analysis.group.attempts)}"
+    return f"{folder}:{max(attempt.shown.run_id for attempt in analysis.group.attempts)}"
 
 
 def _has_run(analysis: Analysis, run_id: str) -> bool:
-    return any(attempt.run_id == run_id for attempt in analysis.group.attempts)
+    return any(attempt.shown.run_id == run_id for attempt in analysis.group.attempts)
 
 
 def _list_cells(analyses: Sequence[Analysis]) -> list[Cell]:

@@ -10,8 +10,7 @@ from lab.core.model import Cell
 from lab.report.analysis import Analysis
 from lab.report.effect_values import read_effect
 from lab.report.versions import join_names, name_exactly, name_in_sentence
-from lab.results.pool import pool
-from lab.results.reading import Reading
+from lab.results.pool import Pool, pool
 
 MARK = "*"
 
@@ -21,14 +20,14 @@ class News:
     """A run, and the results that it has replaced because they had other inputs, by version and stage."""
 
     run_id: str = ""
-    replaced: Mapping[tuple[Cell, str], Reading] = field(default_factory=dict)
+    replaced: Mapping[tuple[Cell, str], Pool] = field(default_factory=dict)
 
-    def mark(self, analysis: Analysis, attempt: Reading | None) -> str:
+    def mark(self, analysis: Analysis, attempt: Pool | None) -> str:
         """Return what follows the values of an attempt in the table, if that also has those of earlier runs."""
         is_new = attempt is not None and self._has_measured(attempt)
         return f" {MARK}" if is_new and self._has_earlier_results(analysis) else ""
 
-    def _has_measured(self, result: Reading) -> bool:
+    def _has_measured(self, result: Pool) -> bool:
         return any(attempt.run_id == self.run_id for attempt in result.members)
 
     def list_footnotes(self, analysis: Analysis) -> list[str]:
@@ -48,7 +47,7 @@ class News:
             lines += self._describe_earlier(claim, [attempt for attempt in attempts if attempt.stage == claim.stage])
         return lines
 
-    def _describe_earlier(self, claim: Claim, attempts: Sequence[Reading]) -> list[str]:
+    def _describe_earlier(self, claim: Claim, attempts: Sequence[Pool]) -> list[str]:
         """Return the new and the earlier values of an effect, as in ``CPU: 99.1% on v1.37.1, was 102.7%``."""
         assert claim.effect is not None
         label = strip_markup(claim.effect.label)
@@ -74,9 +73,9 @@ class News:
         return not all(map(self._has_measured, analysis.group.attempts))
 
 
-def _read_effect(claim: Claim, attempt: Reading | None) -> str:
+def _read_effect(claim: Claim, attempt: Pool | None) -> str:
     """Return the text of a claim's effect, or an empty string if there is no attempt or no readable output."""
-    if attempt is None or attempt.view is None:
+    if attempt is None or attempt.shown.view is None:
         return ""
     text, _ = read_effect(claim, attempt)
     return text

@@ -14,7 +14,7 @@ from lab.report.analysis import MAX_REASON_CHARS, format_first_sentence
 from lab.report.attempts import format_share
 from lab.report.effect_values import read_effect
 from lab.report.versions import describe_gates_in_sentence, format_versions
-from lab.results.pool import WORST_FIRST
+from lab.results.pool import WORST_FIRST, Pool, pool
 from lab.results.reading import Reading
 from lab.stages import by_name
 from lab.stages.common.values.tables import Entry, Labels
@@ -25,7 +25,7 @@ MAX_VALUES_CHARS = 260
 
 
 def describe_result(
-    reading: Reading, claims: Sequence[Claim], experiment: Experiment, overall: Reading | None = None
+    reading: Reading, claims: Sequence[Claim], experiment: Experiment, overall: Pool | None = None
 ) -> str:
     """Return a sentence with the verdicts, and then one with the finding, so that no value can pass for the result.
 
@@ -52,7 +52,7 @@ def describe_result(
     return " ".join(f"the {reading.stage} stage ended with {counts}. {finding}".split())
 
 
-def _describe_objection(reading: Reading, overall: Reading) -> str:
+def _describe_objection(reading: Reading, overall: Pool) -> str:
     """Name the worst verdict of an earlier attempt that this attempt does not have."""
     own = {judgement.claim: judgement.verdict for judgement in reading.judgements}
     for judgement in sorted(overall.judgements, key=lambda judgement: WORST_FIRST.index(judgement.verdict)):
@@ -81,7 +81,7 @@ def _state_finding(reading: Reading, claims: Sequence[Claim], exceptions: Sequen
         claim = by_id[worst.claim]
         return _write_headline(claim, worst.verdict, reading) or f"Claim {claim.id}: {reason}."
     held = [by_id[judgement.claim] for judgement in reading.judgements]
-    bad = [claim for claim in held if read_effect(claim, reading)[1] is False]
+    bad = [claim for claim in held if read_effect(claim, pool([reading]))[1] is False]
     candidates = bad or held
     headlines = (_write_headline(claim, Verdict.HELD, reading) for claim in candidates)
     return next(filter(None, headlines), format_first_sentence(candidates[0].title))
@@ -90,7 +90,7 @@ def _state_finding(reading: Reading, claims: Sequence[Claim], exceptions: Sequen
 def _write_headline(claim: Claim, verdict: Verdict, reading: Reading) -> str:
     """Return the first sentence of a claim's headline, if it has one that this attempt supports."""
     cell = reading.cell
-    effect, _ = read_effect(claim, reading)
+    effect, _ = read_effect(claim, pool([reading]))
     if not claim.headline or not is_supported(claim, verdict, effect):
         return ""
     versions = format_versions([cell])

@@ -54,7 +54,7 @@ def build_verdicts_table(analysis: Analysis, *, with_held: bool, with_values: bo
     """
     labels = {cell.name: name_exactly(cell) for cell in analysis.group.cells}
     judgements = analysis.brief_judgements
-    causes = {(attempt.cell.name, attempt.stage): attempt.cause for attempt in analysis.group.attempts}
+    causes = {(attempt.cell.name, attempt.stage): attempt.shown.cause for attempt in analysis.group.attempts}
     shown: set[tuple[str, str]] = set()
     rows = []
     outdated = [] if with_held else _list_outdated_claims(analysis)

@@ -129,9 +129,11 @@ def build_values_table(
 ) -> list[tuple[str, str, list[list[LinkedValue]]]]:
     """Return rows of pod, quantity, and the values of all repetitions for each version."""
     attempts = {attempt.cell.name: attempt for attempt in comparison.attempts}
-    values = list_values(comparison.attempts)
+    values = list_values([result.shown for result in comparison.attempts])
     # The answer to a patch can quote its body. The notes of the stage have the rest of the message.
-    quoting = values["source"].isin([line for attempt in comparison.attempts for line in _list_patch_answers(attempt)])
+    quoting = values["source"].isin(
+        [line for attempt in comparison.attempts for line in _list_patch_answers(attempt.shown)]
+    )
     values.loc[quoting, "source"] = ""
     values = values[~(quoting & (values["label"] == "message"))]
     names = ("cell", "value", "unit", "label", "source")
@@ -140,7 +142,7 @@ def build_values_table(
         columns: dict[str, list[LinkedValue]] = {cell: [] for cell in attempts}
         for cell, value, unit, label, source in zip(*(rows[name] for name in names), strict=True):
             text, shown_unit = (NOT_MEASURED, unit) if value is None else split_measured(value, unit, label)
-            anchor = raw.add(attempts[cell], str(source))
+            anchor = raw.add(attempts[cell].shown, str(source))
             columns[cell].append(LinkedValue(text=text, unit=shown_unit, anchor=anchor))
         table.append((analysis.labels.get(str(pod), str(pod)), str(quantity), list(columns.values())))
     return table

@@ -18,7 +18,7 @@ _DARK_STYLE = "</metadata><style>@media (prefers-color-scheme: dark)"
 
 
 def list_charted_stages(analysis: Analysis) -> list[str]:
-    observed = {attempt.stage for attempt in analysis.group.attempts if attempt.observation is not None}
+    observed = {attempt.stage for attempt in analysis.group.attempts if attempt.shown.observation is not None}
     return [name for name in analysis.measured_stages if analysis.stages[name].chart and name in observed]
 
 
@@ -29,12 +29,12 @@ def update_charts(folder: Path, analysis: Analysis, warn: Callable[[str], None])
             continue
         file = folder / f"{stage}.svg"
         comparison = analysis.group.tables[stage]
-        attempts = [[attempt.place, attempt.started] for attempt in comparison.attempts]
+        attempts = [[attempt.shown.place, attempt.shown.started] for attempt in comparison.attempts]
         marks = [OUTDATED_NOTE] if comparison.is_outdated else []
         if sampled := select_sampled(analysis, stage):
             # The claims choose among many pods.
             marks += sorted(list_claimed(analysis, stage).intersection(analysis.labels))
-            marks += [f"stand-in {pod}" for attempt in sampled for pod in sorted(attempt.decided_usage)]
+            marks += [f"stand-in {pod}" for attempt in sampled for pod in sorted(attempt.shown.decided_usage)]
         digest = sha256_json([attempts, list(analysis.labels.items()), *marks])
         # As for summary.md, a new release alone must not change a file that users have committed.
         results = f"results {digest[:16]} -->"

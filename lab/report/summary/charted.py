@@ -2,13 +2,13 @@
 
 from lab.report.analysis import Analysis
 from lab.report.tables.pivot import list_claimed
-from lab.results.reading import Reading
+from lab.results.pool import Pool
 
 
-def select_sampled(analysis: Analysis, stage: str) -> list[Reading]:
+def select_sampled(analysis: Analysis, stage: str) -> list[Pool]:
     """Return the shown attempts of a stage that have values over time, those with feature gate overrides last."""
     attempts = analysis.group.tables[stage].attempts
-    sampled = [attempt for attempt in attempts if analysis.stages[stage].has_samples(attempt.observation)]
+    sampled = [attempt for attempt in attempts if analysis.stages[stage].has_samples(attempt.shown.observation)]
     return sorted(sampled, key=lambda attempt: attempt.cell.changes)
 
 

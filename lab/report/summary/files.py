@@ -33,7 +33,7 @@ def write_reports(
         return
     if analyses:
         update_charts(store.root, analyses[0], warn)
-    if upgrades := format_upgrades(grid.attempts, experiment):
+    if upgrades := format_upgrades([result.shown for result in grid.attempts], experiment):
         move_aside(store.root / "upgrade.md", _is_generated_upgrade_report, warn)
         write_atomically(store.root / "upgrade.md", upgrades)
     summary = summary_check.render_marked(analyses, grid, read_notes(store))

@@ -77,7 +77,7 @@ def _describe_frequency(table: StageTable) -> str:
 def list_chosen_thresholds(analysis: Analysis) -> list[str]:
     """List the eviction thresholds that the lab chose. The settings have that of the user."""
     tables = [analysis.group.tables[stage] for stage in analysis.measured_stages]
-    chosen = [table for table in tables if eviction_threshold.INPUT not in table.attempts[0].stamp.inputs]
+    chosen = [table for table in tables if eviction_threshold.INPUT not in table.attempts[0].shown.stamp.inputs]
     return list(dict.fromkeys(table.setup[node_setup.THRESHOLD] for table in chosen))
 
 
@@ -88,9 +88,9 @@ def _describe_threshold(analysis: Analysis) -> Iterator[str]:
 
 def _format_toml(table: StageTable, analysis: Analysis) -> str:
     attempt = table.attempts[0]
-    inputs = attempt.stamp.inputs
+    inputs = attempt.shown.stamp.inputs
     kubelet = {name.removeprefix(KUBELET_PREFIX): inputs[name] for name in inputs if name.startswith(KUBELET_PREFIX)}
-    recipe = read_recipe(attempt, table, analysis.experiment)
+    recipe = read_recipe(attempt.shown, table, analysis.experiment)
     sections = {"kubelet": format_settings(kubelet), "node": format_settings(recipe.node) if recipe else [NOT_RECORDED]}
     return "\n\n".join("\n".join([f"[{name}]", *lines]) for name, lines in sections.items() if lines)
 
@@ -98,7 +98,7 @@ def _format_toml(table: StageTable, analysis: Analysis) -> str:
 def _locate_experiment(analysis: Analysis) -> str:
     """Return the experiment's folder as a link from the summary, which is usually ``..``."""
     attempt = analysis.group.attempts[0]
-    results = attempt.path.parents[len(PurePosixPath(attempt.location).parts) - 1]
+    results = attempt.shown.path.parents[len(PurePosixPath(attempt.shown.location).parts) - 1]
     return quote(Path(os.path.relpath(analysis.experiment.folder.resolve(), results.resolve())).as_posix())
 
 
@@ -111,9 +111,9 @@ def _link_manifests(analysis: Analysis) -> Iterator[str]:
 def _link_commands(tables: list[StageTable]) -> Iterator[str]:
     """The versions of a table have the same steps, so one attempt is enough."""
     for attempt in (table.attempts[0] for table in tables):
-        if any("exec" in step or "patch" in step for step in recorded.read_steps(attempt)):
+        if any("exec" in step or "patch" in step for step in recorded.read_steps(attempt.shown)):
             version = escape_literal(name_exactly(attempt.cell))
-            link = _link_file(attempt, "raw/plan.json", "steps")
+            link = _link_file(attempt.shown, "raw/plan.json", "steps")
             yield f"The commands of `exec` and the bodies of `patch` are in {link} of {version}."
 
 
@@ -121,12 +121,13 @@ def _link_refusals(tables: list[StageTable]) -> Iterator[str]:
     """Link to the first refusal of each ``patch`` step. The notes of the stage leave out what it quotes."""
     linked = set()
     for attempt in (attempt for table in tables for attempt in table.attempts):
-        for number, step in enumerate(recorded.read_steps(attempt), start=1):
+        for number, step in enumerate(recorded.read_steps(attempt.shown), start=1):
             file = f"raw/{number}-answer.json"
-            if "patch" in step and number not in linked and recorded.read_json(attempt, file).get("exit"):
+            if "patch" in step and number not in linked and recorded.read_json(attempt.shown, file).get("exit"):
                 linked.add(number)
                 name, version = map(escape_literal, (step["name"], name_exactly(attempt.cell)))
-                yield f"The whole refusal of step {name} is in {_link_file(attempt, file, 'answer')} of {version}."
+                link = _link_file(attempt.shown, file, "answer")
+                yield f"The whole refusal of step {name} is in {link} of {version}."
 
 
 def _link_file(attempt: Attempt, file: str, title: str) -> str:

@@ -25,7 +25,7 @@ from lab.report.summary.effects import build_effects, list_rows, split_cells
 from lab.report.tables.grids import PAGE, Grid, fit_grid, split
 from lab.report.tables.pivot import build_grids, list_claimed
 from lab.report.versions import explain_gates, join_names, name_exactly
-from lab.results.reading import Reading
+from lab.results.pool import Pool
 from lab.results.tables import StageTable
 from lab.stages.common.values.tables import Entry, Tone
 
@@ -104,13 +104,13 @@ def draw(analysis: Analysis, subject: StageTable | Effects, width: int = WIDE, t
     return figure
 
 
-def _draw_samples(figure: Figure, attempts: Sequence[Reading], analysis: Analysis, width: int) -> tuple[float, float]:
+def _draw_samples(figure: Figure, attempts: Sequence[Pool], analysis: Analysis, width: int) -> tuple[float, float]:
     """Draw the values over time of some attempts, and return the size in inches."""
     stage = analysis.stages[attempts[0].stage]
     assert stage.sampling is not None
-    columns = [(f"Kubernetes {name_exactly(attempt.cell)}", attempt.observation) for attempt in attempts]
+    columns = [(f"Kubernetes {name_exactly(attempt.cell)}", attempt.shown.observation) for attempt in attempts]
     labels = {name: printable(text) for name, text in analysis.labels.items()}
-    for pod in {pod for attempt in attempts for pod in attempt.decided_usage}:
+    for pod in {pod for attempt in attempts for pod in attempt.shown.decided_usage}:
         labels[pod] = labels.get(pod, pod) + STAND_IN
     figure.set_figwidth(width / 72)
     return width / 72, stage.sampling.draw(figure, columns, labels, list_claimed(analysis, stage.name))
@@ -120,10 +120,12 @@ def _draw_chart(axes: Axes, table: StageTable, analysis: Analysis, width: int) -
     """Draw the chart of a stage, and return its size in inches."""
     chart = analysis.stages[table.stage].chart
     assert chart is not None
-    observed = [attempt for attempt in table.attempts if attempt.observation is not None]
+    observed = [attempt for attempt in table.attempts if attempt.shown.observation is not None]
     observed.sort(key=lambda attempt: attempt.cell.changes)
     characters = 24 if width == WIDE else 12
-    columns = [(textwrap.fill(name_exactly(attempt.cell), characters), attempt.observation) for attempt in observed]
+    columns = [
+        (textwrap.fill(name_exactly(attempt.cell), characters), attempt.shown.observation) for attempt in observed
+    ]
     chart(axes, columns, {name: printable(text) for name, text in analysis.labels.items()})
     names = [textwrap.fill(label.get_text(), characters) for label in axes.get_yticklabels()]
     axes.set_yticklabels(names)

@@ -57,7 +57,7 @@ def _describe_differing_software(comparison: StageTable) -> dict[str, str]:
     """Return which cells had which version, for the software that has several."""
     by_name: dict[str, dict[str, list[str]]] = {}
     for attempt in comparison.attempts:
-        for name, version in get_software(attempt).items():
+        for name, version in get_software(attempt.shown).items():
             by_version = by_name.setdefault(name, {})
             by_version.setdefault(version, []).append(attempt.cell.label)
     descriptions = {}
@@ -92,11 +92,11 @@ def list_notes(
     by_text: dict[str, dict[str, list[Cell]]] = {}
     for attempt in comparison.attempts:
         notes: list[str | Note] = []
-        if attempt.observation is not None:
+        if attempt.shown.observation is not None:
             if with_remarks:
-                notes.extend(stage.remarks(attempt.observation))
-            notes.extend(stage.notes(attempt.observation, analysis.labels))
-        for name, pod in read_admissions(attempt.raw()).items():
+                notes.extend(stage.remarks(attempt.shown.observation))
+            notes.extend(stage.notes(attempt.shown.observation, analysis.labels))
+        for name, pod in read_admissions(attempt.shown.raw()).items():
             notes.extend(Note(analysis.labels.get(name, name), text) for text in pod.remarks)
         if attempt.shown.problem and with_problems:
             notes.append(f"problem: {attempt.shown.problem}")
@@ -123,7 +123,7 @@ def list_substitutions(analysis: Analysis) -> list[str]:
     stages: dict[str, set[str]] = {}
     stages_by_change: dict[str, dict[str, set[str]]] = {}
     for attempt in analysis.group.attempts:
-        for name, pod in read_admissions(attempt.raw()).items():
+        for name, pod in read_admissions(attempt.shown.raw()).items():
             stages.setdefault(name, set()).add(attempt.stage)
             for text in pod.substitutions:
                 stages_by_change.setdefault(name, {}).setdefault(text, set()).add(attempt.stage)

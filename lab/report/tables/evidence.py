@@ -38,14 +38,14 @@ def quote_rankings(comparison: StageTable) -> list[tuple[str, str]]:
     """Return a caption and a line of the kubelet's log for each order in which it first ranked the stage's pods."""
     rankings = []
     for attempt in comparison.attempts:
-        if isinstance(attempt.observation, Evictions):
-            for entry in attempt.observation.repetitions:
+        if isinstance(attempt.shown.observation, Evictions):
+            for entry in attempt.shown.observation.repetitions:
                 if entry.first_ranking is not None:
                     rankings.append((entry.first_ranking, (attempt, entry.repetition)))
     quotations = []
     for repetitions in group_pairs(rankings).values():
         attempt, number = repetitions[0]
-        line = _find_first_ranking(attempt, number)
+        line = _find_first_ranking(attempt.shown, number)
         if not line:
             continue
         caption = f"The kubelet's first ranking on {name_in_sentence(attempt.cell)}, from its log."

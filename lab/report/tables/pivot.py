@@ -17,7 +17,7 @@ from lab.report.published import Points
 from lab.report.tables import evidence
 from lab.report.tables.grids import EVERY_VERSION, Column, Grid, split
 from lab.report.versions import name_cells
-from lab.results.reading import Reading
+from lab.results.pool import Pool
 from lab.stages.common.values.tables import UNKNOWN, Entry, Section, Table
 
 Row = tuple[str, ...]
@@ -32,12 +32,12 @@ def build_grids(analysis: Analysis, stage: str) -> dict[Section, list[Grid]]:
     comparison = analysis.group.tables[stage]
     has_same_pods = article_values.has_same_pods(comparison)
     for attempt in comparison.attempts:
-        if attempt.observation is None:
+        if attempt.shown.observation is None:
             continue
         points = article_values.get_points(attempt.cell) if has_same_pods else {}
-        stage_tables = _list_tables(analysis, stage, attempt.observation)
+        stage_tables = _list_tables(analysis, stage, attempt.shown.observation)
         if stage == "class" and article.has_main_claim(analysis.claims):
-            stage_tables = [*stage_tables, evidence.build_gates_table(attempt)]
+            stage_tables = [*stage_tables, evidence.build_gates_table(attempt.shown)]
         main[attempt.cell] = [entry for table in stage_tables if table.section == "main" for entry in table.entries]
         for table in stage_tables:
             if not attempt.is_complete and _has_no_result(table, attempt, analysis):
@@ -65,11 +65,11 @@ def _hide_repeated(table: Table, shown: Sequence[Grid], main: Sequence[Entry]) -
     return replace(table, entries=entries)
 
 
-def _has_no_result(table: Table, attempt: Reading, analysis: Analysis) -> bool:
+def _has_no_result(table: Table, attempt: Pool, analysis: Analysis) -> bool:
     """Return whether a table would only repeat that a stage has failed."""
     if table.section == "diagnostics":
         return False
-    values = analysis.stages[attempt.stage].values(attempt.observation)
+    values = analysis.stages[attempt.stage].values(attempt.shown.observation)
     return all(value.value is None for value in values) or all(entry.text == UNKNOWN for entry in table.entries)
 
 
@@ -82,7 +82,7 @@ def _add_published(table: Table, stage: str, points: Points) -> Table:
     return replace(table, entries=entries)
 
 
-def _mark_stand_ins(table: Table, attempt: Reading) -> Table:
+def _mark_stand_ins(table: Table, attempt: Pool) -> Table:
     """Mark the values that have made a verdict UNKNOWN, and show them even if they are unremarkable."""
     decided = [read for judgement in attempt.judgements for read in judgement.decided]
     entries = []

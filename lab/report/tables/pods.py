@@ -32,13 +32,13 @@ def build_pod_grids(analysis: Analysis) -> dict[str, Grid]:
         by_cell = {}
         table = analysis.group.tables[stage]
         for attempt in table.attempts:
-            listed = _read_pods(attempt.raw())
+            listed = _read_pods(attempt.shown.raw())
             pods = {name: pod for name, pod in listed.items() if name not in shown}
             if pods:
                 by_cell[attempt.cell] = pods
         if by_cell:
             grids[stage] = _build_grid(
-                by_cell, read_recipe(table.attempts[0], table, analysis.experiment), stage, analysis
+                by_cell, read_recipe(table.attempts[0].shown, table, analysis.experiment), stage, analysis
             )
         for pods in by_cell.values():
             shown.update(pods)

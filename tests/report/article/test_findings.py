@@ -65,7 +65,7 @@ def pick(readings, stage, version="v1.36.5"):
 
 def test_the_recorded_digests_are_those_of_the_bundled_pods(readings):
     (analysis,), _ = analyse(readings)
-    current = {stage: article.hash_pods(table.attempts[0]) for stage, table in analysis.group.tables.items()}
+    current = {stage: article.hash_pods(table.attempts[0].shown) for stage, table in analysis.group.tables.items()}
     advice = "if the pods are still the article's, update POD_DIGESTS, and pod_digests in results/published.toml"
     assert current == article.POD_DIGESTS, advice
     assert article_values.load()[0].pod_digests.items() < current.items(), advice

@@ -17,6 +17,7 @@ from lab.report.omissions import describe_gaps
 from lab.report.page import html as page
 from lab.report.summary import markdown as summary
 from lab.results.grid import build_grid
+from lab.results.pool import pool_run
 from lab.results.reading import read_all
 from lab.results.tables import group_attempts
 from tests.conftest import ROOT
@@ -215,7 +216,7 @@ def test_the_reference_never_fills_a_gap(reference):
 
 def test_a_quick_run_reproduces_nothing(reference):
     readings = [replace(reading, quick=True) for reading in measure(reference, AFFECTED)]
-    [analysis] = build_analyses(group_attempts(readings, EXPERIMENT), CLAIMS.claims, EXPERIMENT)
+    [analysis] = build_analyses(group_attempts(pool_run(readings), EXPERIMENT), CLAIMS.claims, EXPERIMENT)
     assert " ".join(list_sentences(analysis)) == ""
 
 

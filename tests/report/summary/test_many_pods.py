@@ -15,6 +15,7 @@ from lab.report.summary import markdown, pictures, remarks
 from lab.report.tables.grids import split
 from lab.report.tables.pivot import build_grids
 from lab.results.grid import build_grid
+from lab.results.pool import pool_run
 from lab.results.reading import read_all
 from lab.results.tables import group_attempts
 from lab.stages import quota
@@ -33,7 +34,7 @@ def readings():
 
 
 def analyse(*readings):
-    return build_analyses(group_attempts(readings, EXPERIMENT), CLAIMS.claims, EXPERIMENT)[0]
+    return build_analyses(group_attempts(pool_run(readings), EXPERIMENT), CLAIMS.claims, EXPERIMENT)[0]
 
 
 def multiply_pods(reading, names):

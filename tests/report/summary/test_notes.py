@@ -36,7 +36,7 @@ def test_equal_notes_become_one_with_their_steps_and_versions(analysis, first, o
     table = analysis.group.tables["steps"]
 
     def list_equal_notes(observation, labels):
-        places = first if observation is table.attempts[0].observation else others
+        places = first if observation is table.attempts[0].shown.observation else others
         return [*(Note(place, "a: b") for place in places), Note("shrink", "another")]
 
     stages = {"steps": replace(analysis.stages["steps"], notes=list_equal_notes)}
@@ -58,7 +58,7 @@ def test_a_message_of_several_steps_or_repetitions_is_quoted_once(name, stage, t
 
 
 def test_refusals_of_a_lower_limit_that_differ_by_a_few_pages_are_equal():
-    results = read_analysis("resize").group.tables["steps"].attempts[-1].observation
+    results = read_analysis("resize").group.tables["steps"].attempts[-1].shown.observation
     step = next(
         step for step in results.steps.values() if any(e.kind is Kind.RESIZE_FAILED for e in step.snapshot.events)
     )
