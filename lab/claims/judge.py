@@ -14,6 +14,7 @@ from lab.claims.stand_ins.stored import read_stand_ins
 from lab.claims.stand_ins.written import Written
 from lab.core.model import GATED_COMPONENTS, PRIMARY_COMPONENTS, Cell, Judgement, LabError, Missing
 from lab.core.reads import SAMPLES, Read
+from lab.core.sampled_quantities import WORKING_SET
 from lab.core.version import Version
 from lab.kubernetes.node_facts import UNKNOWN_GATES, parse_feature_gates, parse_kubelet_version, require_gate
 from lab.rules import qos
@@ -85,7 +86,7 @@ def judge(
     of_stage = [claim for claim in claims if claim.stage == stage.name]
     stand_ins = read_stand_ins(stage, raw, observation, find_written()) if of_stage and view is not None else None
     all_stand_ins = [stand_ins, *plan_edited(stand_ins)] if stand_ins else []
-    usage = [Read(owner="pod", name=SAMPLES, item="working_set")] if stage.has_samples(observation) else []
+    usage = [Read(owner="pod", name=SAMPLES, item=WORKING_SET.name)] if stage.has_samples(observation) else []
     evidence = Evidence(
         stage=stage,
         cell=cell,

@@ -1,5 +1,6 @@
 """Decide which stages have a chart, and which attempts it shows."""
 
+from lab.core.sampled_quantities import RATE_LISTS
 from lab.report.analysis import Analysis
 from lab.report.tables.pivot import list_claimed
 from lab.results.pool import Pool
@@ -15,7 +16,7 @@ def select_sampled(analysis: Analysis, stage: str) -> list[Pool]:
 def describe_cpu_caveat(analysis: Analysis) -> list[str]:
     """Return a sentence if a claim reads samples of CPU usage that were taken under User-Mode Linux."""
     stages = [stage for stage in analysis.measured_stages if select_sampled(analysis, stage)]
-    reads_usage = any({"cores", "throttled_share"} & list_claimed(analysis, stage) for stage in stages)
+    reads_usage = any(RATE_LISTS & list_claimed(analysis, stage) for stage in stages)
     is_user_mode = analysis.group.facts.get("engine") == "user-mode"
     return (
         ["CPU usage and throttling are unrepresentative under User-Mode Linux"] if reads_usage and is_user_mode else []

@@ -19,7 +19,7 @@ from lab.parsers.kubelet_log import LIFECYCLE_MARKS, MARKS, STOP_MARKS, Eviction
 from lab.parsers.pods import ListedPod, parse_pod_list
 from lab.parsers.raw_lines import RawLine
 from lab.rules import messages
-from lab.rules.expected import REGULAR_CONTAINER
+from lab.rules.expected import INIT, REGULAR_CONTAINER
 
 File = tuple[str, str]
 """The name and the text of raw output."""
@@ -29,6 +29,8 @@ VICTIM_PATTERN = re.compile(r"task_memcg=\S*?pod([0-9a-f_]{36})(?:\S*?([0-9a-f]{
 OOM_KILL_MARK = "oom-kill:"
 _PROCESS = re.compile(r",task=(.*),pid=\d+")
 _LIMITED_CGROUP = re.compile(r"oom_memcg=([^,]*)")
+_LIMIT_KIB = re.compile(r"\bmemory: usage \d+kB, limit (\d+)kB")
+"""A line of the kernel's report about a kill in a cgroup. It comes before the line that names the victim."""
 _CONTAINER_ID = re.compile(r"[0-9a-f]{64}")
 _POD_UID = re.compile(r"pod[0-9a-f_]{36}")
 GROUP_KILL = re.compile(r"Tasks in \S*?([0-9a-f]{64})\S* are going to be killed")
@@ -101,6 +103,8 @@ class Event:
     hook: Hook | None = None
     limit: Limit | None = None
     """None if the kernel has not logged the kill."""
+    limit_bytes: int | None = None
+    limit_source: RawLine = ""
     process: str = ""
     """The name of the process that the kernel chose to kill."""
     is_group_kill: bool = False
@@ -114,7 +118,7 @@ class Event:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Evidence:
+class PeriodOutput:
     """The output about one period: the pods and all events at its end, and the logs written during it."""
 
     pods: File
@@ -129,7 +133,7 @@ class Evidence:
     """The pod's UID and the container's name by ID, for instances that no status may have shown."""
 
     @classmethod
-    def from_window(cls, raw: Raw, name: object) -> Evidence:
+    def from_window(cls, raw: Raw, name: object) -> PeriodOutput:
         """Return the files of a window of the watch stage. Releases up to 0.5.0 stored only pods and events."""
 
         def find(file: str) -> File | None:
@@ -156,6 +160,8 @@ class Timeline:
 
     def __init__(self) -> None:
         self.events: list[Event] = []
+        self.single_container_uids: set[str] = set()
+        """The pods that never run two containers at a time."""
         self._seen: set[tuple[Kind, str, str, Hashable]] = set()
         self._names: dict[str, str] = {}
         self._uids: dict[str, str] = {}
@@ -165,29 +171,29 @@ class Timeline:
         self._readiness: dict[str, list[bool]] = {}
         """By UID, the values through which the Ready condition of a watched pod has gone."""
 
-    def add(self, evidence: Evidence) -> tuple[Event, ...]:
+    def add(self, output: PeriodOutput) -> tuple[Event, ...]:
         """Add a period and return its events."""
-        listed = _parse_pods(evidence.pods)
+        listed = _parse_pods(output.pods)
         pods = [pod for pod in listed if pod.is_measured]
-        history = [pod for pod in _parse_pods(evidence.history) if pod.is_measured]
-        is_watched = evidence.changes is not None
-        statuses = [*history, *(evidence.changes or ()), *pods]
-        lines = _parse_kubelet_logs(evidence.kubelet_logs)
+        history = [pod for pod in _parse_pods(output.history) if pod.is_measured]
+        is_watched = output.changes is not None
+        statuses = [*history, *(output.changes or ()), *pods]
+        lines = _parse_kubelet_logs(output.kubelet_logs)
         earlier_uids = dict(self._uids)
         self._learn(statuses, lines)
         self._learn_other_namespaces(listed)
-        for container_id, (uid, name) in evidence.containers.items():
+        for container_id, (uid, name) in output.containers.items():
             if uid in self._names:
                 self._containers[container_id] = (uid, name)
 
         new: list[Event] = []
-        if evidence.kernel_log:
-            new += self._read_kernel_log(evidence.kernel_log, pods)
+        if output.kernel_log:
+            new += self._read_kernel_log(output.kernel_log, pods)
         candidates = list(self._read_kubelet_log(lines, earlier_uids))
         candidates += self._read_stop_lines(lines)
         candidates += self._read_terminations(statuses, lines, [*self.events, *new])
-        if evidence.events:
-            _, events_text = evidence.events
+        if output.events:
+            _, events_text = output.events
             candidates += _read_api_events(events_text, pods)
         # The status comes last: it reports a preemption or an eviction only after the containers have ended.
         for pod in statuses:
@@ -270,6 +276,8 @@ class Timeline:
             self._names[pod.uid] = pod.name
             self._uids[pod.name] = pod.uid
             self._uids[f"{pod.namespace}/{pod.name}"] = pod.uid
+            if sum(container.kind != INIT for container in pod.containers) == 1:
+                self.single_container_uids.add(pod.uid)
             self._learn_containers(pod)
 
     def _learn_other_namespaces(self, pods: Sequence[ListedPod]) -> None:
@@ -344,7 +352,11 @@ class Timeline:
         """Yield every killed process."""
         file, text = log
         ended_ids = set(GROUP_KILL.findall(text))
+        limit_bytes, limit_source = None, ""
         for number, line in enumerate(text.splitlines(), start=1):
+            source = f"{file}:{number}"
+            if reported := _LIMIT_KIB.search(line):
+                limit_bytes, limit_source = int(reported[1]) * 1024, source
             if OOM_KILL_MARK not in line:
                 continue
             time = _KERNEL_TIME.match(line)
@@ -352,8 +364,9 @@ class Timeline:
             task = _PROCESS.search(line)
             process = task[1] if task else ""
             limit = _read_limit(line)
-            source = f"{file}:{number}"
             event = partial(Event, kind=Kind.OOM_KILL, time_s=time_s, limit=limit, process=process, source=source)
+            event = partial(event, limit_bytes=limit_bytes, limit_source=limit_source)
+            limit_bytes, limit_source = None, ""
             victim = VICTIM_PATTERN.search(line)
             if victim is None:
                 yield event(pod=NO_POD, uid="")

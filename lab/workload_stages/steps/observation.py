@@ -21,7 +21,7 @@ from lab.parsers.starvation import Starvation, Waits, to_unknown_part
 from lab.rules.cgroups import WEIGHT
 from lab.rules.quantities import parse_quantity
 from lab.workload_stages.pod_history import container_logs
-from lab.workload_stages.pod_history.timeline import Event, Evidence, File, Kind, Timeline
+from lab.workload_stages.pod_history.timeline import Event, File, Kind, PeriodOutput, Timeline
 from lab.workload_stages.steps.answers import NO_EFFECT
 from lab.workload_stages.steps.changes import CHANGES_FILE, ChangeReader
 from lab.workload_stages.steps.containers import Ending, StepContainer, read_containers
@@ -33,7 +33,8 @@ from lab.workload_stages.steps.pod_events import (
     read_pod_events,
 )
 from lab.workload_stages.steps.replaced import explain_replaced
-from lab.workload_stages.steps.samples.parser import SAMPLES_FILE, SampleReader, StepSamples
+from lab.workload_stages.steps.samples.kills import add_kills
+from lab.workload_stages.steps.samples.parser import SAMPLES_FILE, StepSampleReader, StepSamples
 from lab.workload_stages.steps.samples.values import NO_SAMPLES, Sampled
 from lab.workload_stages.steps.unseen_pressure import PressTracker
 
@@ -242,7 +243,7 @@ def parse(raw: Raw) -> StepResults:
     presses = PressTracker()
     waits = Waits.from_raw(raw)
     engine = Engine.from_raw(raw)
-    samples = SampleReader(waits, is_user_mode=engine.is_user_mode)
+    samples = StepSampleReader(waits, is_user_mode=engine.is_user_mode)
     applied: set[str] = set()
     valid_steps = int(raw.get(VALID_STEPS, len(plan["steps"])))
     for number, step in enumerate(plan["steps"], start=1):
@@ -339,7 +340,7 @@ def _parse_snapshot(
     timeline: Timeline,
     changes: ChangeReader,
     tracker: EventTracker,
-    samples: SampleReader,
+    samples: StepSampleReader,
     waits: Waits,
 ) -> Snapshot:
     def locate(name: str) -> File:
@@ -351,7 +352,7 @@ def _parse_snapshot(
     has_gap = OldRule.ONLY_SNAPSHOTS not in files
     if CHANGES_FILE in files:
         statuses, has_gap = changes.read(locate(CHANGES_FILE), list(listed.values()))
-    evidence = Evidence(
+    output = PeriodOutput(
         changes=statuses,
         containers=changes.later_containers,
         pods=locate("pods.json"),
@@ -359,7 +360,7 @@ def _parse_snapshot(
         kubelet_logs=[locate(name) for name in ("evictions.log", "lifecycle.log") if name in files],
         kernel_log=locate("kernel.log"),
     )
-    events = timeline.add(evidence)
+    events = timeline.add(output)
     reader = TextReader.from_raw(files)
     logs = {}
     if container_logs.LOGS_FILE in files:
@@ -370,7 +371,10 @@ def _parse_snapshot(
     adjusted = tracker.adjust(events, statuses or (), list(listed.values()))
     doubts = find_step_doubts(files, is_watched=statuses is not None, has_gap=has_gap)
     limited = find_limited_pods(files)
-    sampled = samples.read(*locate(SAMPLES_FILE), timeline.names, time_s) if SAMPLES_FILE in files else None
+    sampled = None
+    if SAMPLES_FILE in files:
+        sampled = samples.read(*locate(SAMPLES_FILE), timeline.names, time_s)
+        sampled = add_kills(sampled, events, timeline.single_container_uids)
 
     def select_events(name: str, late: Starvation | None = None) -> PodEvents:
         pod_events = [event for event in adjusted if event.pod == name]
@@ -405,7 +409,7 @@ def _parse_snapshot(
         node=_parse_node(locate("node.json")),
         available_mib=_parse_available_mib(files),
         events=events,
-        has_api_events=evidence.events is not None,
+        has_api_events=output.events is not None,
         ranking=ranking,
         ranking_source=ranking_source,
         pods=pods,

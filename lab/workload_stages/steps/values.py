@@ -6,6 +6,7 @@ from typing import Any
 
 from lab.core.blame import Blame
 from lab.core.partial_text import PartialList, UnknownPart, find_unknown_part, get_visible_start
+from lab.core.sampled_quantities import OF_CGROUP, OF_NODE
 from lab.parsers.starvation import to_unknown_part
 from lab.rules.messages import REJECTED
 from lab.stages.common.values import pod_values
@@ -47,7 +48,7 @@ from lab.workload_stages.steps.observation import (
 )
 from lab.workload_stages.steps.pod_events import NAMES, PodEvents
 from lab.workload_stages.steps.pod_status import OUTDATED_PHASE, POD_STATUS, describe_type, view_status
-from lab.workload_stages.steps.samples.values import OF_CGROUP, OF_NODE, Sampled, declare_samples
+from lab.workload_stages.steps.samples.values import Sampled, declare_samples
 
 SHUTDOWN = Rule(is_sampled=True, noise=5.0)
 WATCH_GAP = UnknownPart(

@@ -34,8 +34,8 @@ from lab.workload_stages.pod_history.starved_containers import find_starved_cont
 from lab.workload_stages.pod_history.timeline import (
     PROBE_KILL_S,
     Event,
-    Evidence,
     Kind,
+    PeriodOutput,
     Timeline,
     find_creation_s,
     parse_time,
@@ -126,7 +126,7 @@ class _Window:
         cgroups = [record for record in self._select("cgroup") if record.get("id")]
         instances = {record["id"]: (record["uid"], record["container"]) for record in cgroups}
         timeline = Timeline()
-        self._events = timeline.add(replace(Evidence.from_window(raw, number), containers=instances))
+        self._events = timeline.add(replace(PeriodOutput.from_window(raw, number), containers=instances))
         listed = parse_pod_list(raw[pods_file], pods_file)
         self.pods = {pod.name: pod for pod in listed if pod.is_measured}
         self._statuses = [*parse_pod_list(raw.get(f"history-{number}.json", '{"items": []}')), *listed]

@@ -16,7 +16,7 @@ from lab.parsers.starvation import Starvation, Waits
 from lab.preparation.masks.masked_output import mask_output
 from lab.rules.statuses import SIGKILL_EXIT_CODE
 from lab.stages.common.collecting.context import StageContext, poll
-from lab.workload_stages.pod_history.timeline import Event, Evidence, Kind, Timeline
+from lab.workload_stages.pod_history.timeline import Event, Kind, PeriodOutput, Timeline
 from lab.workload_stages.watch.collect import read_pod_events, save_logs
 from lab.workload_stages.watch.history import History
 
@@ -114,7 +114,7 @@ def parse(
     if SHUTDOWN_FILE not in raw:
         return {}
     record = json.loads(raw[SHUTDOWN_FILE])
-    evidence = Evidence.from_window(raw, "shutdown")
+    evidence = PeriodOutput.from_window(raw, "shutdown")
     events = timeline.add(evidence)
     remaining = parse_pod_list(raw["pods-shutdown.json"])
     unfinished = {pod.uid: pod for pod in remaining if not pod.status.is_finished}

@@ -9,7 +9,7 @@ from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
 from lab.preparation.masks.masking import Masker
-from lab.workload_stages.pod_history.timeline import Evidence, Timeline
+from lab.workload_stages.pod_history.timeline import PeriodOutput, Timeline
 from tests.helpers.raw import read_raw
 from tests.helpers.selection import scale_examples
 
@@ -32,7 +32,7 @@ def build_masker(secrets):
 
 
 def list_events(raw):
-    return [replace(event, message="", source="") for event in Timeline().add(Evidence.from_window(raw, 1))]
+    return [replace(event, message="", source="") for event in Timeline().add(PeriodOutput.from_window(raw, 1))]
 
 
 @pytest.mark.parametrize("name", CAPTURES)

@@ -9,7 +9,7 @@ import time
 import pytest
 
 from lab.core.model import ParseError
-from lab.workload_stages.pod_history.timeline import Evidence, Kind, Timeline
+from lab.workload_stages.pod_history.timeline import Kind, PeriodOutput, Timeline
 from tests.helpers.captures import cut, edit_json, edit_text
 from tests.helpers.raw import ABSENT, edit_pod, read_raw
 
@@ -34,7 +34,7 @@ def load(capture):
 def read_evidence(raw, step):
     files = {name.removeprefix(f"{step}-"): (name, text) for name, text in raw.items()}
     logs = [files[name] for name in ("evictions.log", "lifecycle.log") if name in files]
-    return Evidence(
+    return PeriodOutput(
         pods=files["pods.json"], events=files.get("events.json"), kubelet_logs=logs, kernel_log=files.get("kernel.log")
     )
 

@@ -7,12 +7,12 @@ import pytest
 from matplotlib.figure import Figure
 
 from lab.core.formatting import MIB
+from lab.core.sampled_quantities import MEMORY_MAX, WORKING_SET
 from lab.parsers.pods import parse_lab_pods
 from lab.parsers.starvation import Waits
 from lab.workload_stages.pod_history.timeline import Kind
 from lab.workload_stages.steps.sample_reports import chart, series
-from lab.workload_stages.steps.samples.parser import SampleReader
-from lab.workload_stages.steps.samples.values import MEMORY_MAX, WORKING_SET
+from lab.workload_stages.steps.samples.parser import StepSampleReader
 from lab.workload_stages.steps.stage import STAGE
 from tests.helpers.load import starve
 from tests.helpers.raw import read_raw
@@ -23,7 +23,7 @@ RESULTS = STAGE.parse(RAW)
 
 
 def read_step(rounds):
-    return SampleReader(Waits(), is_user_mode=False).read("f", format_samples(rounds), {"u": "web"}, 0)
+    return StepSampleReader(Waits(), is_user_mode=False).read("f", format_samples(rounds), {"u": "web"}, 0)
 
 
 def list_levels(line):
@@ -73,7 +73,7 @@ def test_the_only_container_of_a_pod_has_the_lower_of_both_limits():
 def test_beyond_six_pods_the_claims_choose(monkeypatch, count, claimed, shown, sentence):
     names = {str(number): f"p{number}" for number in range(count)}
     text = format_samples({0: [sample_cgroup(uid, current=int(uid)) for uid in names]})
-    step = SampleReader(Waits(), is_user_mode=False).read("f", text, names, 0)
+    step = StepSampleReader(Waits(), is_user_mode=False).read("f", text, names, 0)
     monkeypatch.setattr(series, "list_sampled_steps", lambda results: [(None, step)])
 
     assert series.choose_pods([RESULTS], {}, claimed) == ([f"p{number}" for number in shown], sentence)

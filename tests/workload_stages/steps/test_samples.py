@@ -1,6 +1,7 @@
 """Samples over time, written here into a real capture of steps."""
 
 import json
+import re
 
 import pytest
 from hypothesis import given
@@ -14,7 +15,7 @@ from lab.core.model import Verdict
 from lab.parsers.pods import parse_lab_pods
 from lab.parsers.starvation import Waits
 from lab.workload_stages.steps.sample_reports.export import iter_rows
-from lab.workload_stages.steps.samples.parser import SampleReader
+from lab.workload_stages.steps.samples.parser import StepSampleReader
 from lab.workload_stages.steps.stage import STAGE
 from tests.helpers.captures import cell_of
 from tests.helpers.load import starve
@@ -34,14 +35,14 @@ def add_samples(seconds=range(10), **changes):
         counters = {"current": (14 + 10 * second) * MIB, "inactive": 4 * MIB, "used_s": 1 + second / 2}
         counters |= {"periods": 10 * second, "throttled": 2 * second}
         limit = 512 * MIB if second < 5 else 128 * MIB
-        app = sample_cgroup(BATCH, "app", **counters | {"limit": limit, "quota": 50000} | changes)
+        app = sample_cgroup(BATCH, "app", **counters | {"limit": limit, "high": 96 * MIB, "quota": 50000} | changes)
         rounds[END_S - 9 + second] = [sample_cgroup(BATCH, **counters), app]
     return RAW | {"2-samples.jsonl": format_samples(rounds)}
 
 
 def read_cores(*steps):
     """Return the rates of each step, whose rounds are ``{time: (instance, used CPU seconds)}``."""
-    reader = SampleReader(Waits(), is_user_mode=False)
+    reader = StepSampleReader(Waits(), is_user_mode=False)
     rates = []
     for step in steps:
         rounds = {at: [sample_cgroup("u", "app", instance=name, used_s=used)] for at, (name, used) in step.items()}
@@ -56,7 +57,8 @@ def test_claims_read_each_value_as_a_list():
         f"mib(max({APP}.working_set) - min({APP}.working_set)) == 90 and mib(median({APP}.working_set)) == 55",
         f"{APP}.memory_max[0] == '512Mi' and max({APP}.memory_max[5:]) == '128Mi' and len({APP}.memory_max) == 10",
         f"all(within(cores, 0.499, 0.501) for cores in {APP}.cores) and len({APP}.cores) == 9",
-        f"max({APP}.cpu_limit) == 0.5 and min({APP}.throttled_share) == 0.2",
+        f"max({APP}.cpu_limit) == 0.5 and min({APP}.throttled_share) == max({APP}.throttled_share) == 0.2",
+        f"mib(max({APP}.memory_high)) == 96 and steps.loop.pods.batch.samples.memory_high[0] == 'max'",
         "min(steps.loop.pods.batch.samples.memory_max) == 'max' and 'max' in steps.loop.pods.batch.samples.cpu_limit",
         "min(steps.loop.samples.available_mib) == 2000",
     ]
@@ -98,6 +100,17 @@ def test_missing_samples_are_never_a_pass(raw, path, reason):
     assert reason in judgement.reason
 
 
+def test_an_earlier_release_has_no_list_of_memory_high():
+    raw = add_samples()
+    raw["2-samples.jsonl"] = re.sub(r'"memory.high": "\w+", ', "", raw["2-samples.jsonl"])
+
+    (judgement,) = decide(STAGE, raw, f"len({APP}.memory_high) > 0")
+
+    assert judgement.verdict is Verdict.UNKNOWN
+    assert "was not recorded by that release" in judgement.reason
+    assert not [row for row in iter_rows(STAGE.parse(raw)) if row.quantity.endswith("memory_high")]
+
+
 def test_a_gap_is_the_fault_of_the_machine_and_five_seconds_are_none():
     def view(seconds):
         return STAGE.view(STAGE.parse(add_samples(seconds)))["steps"]["loop"]["samples"]["available_mib"]
@@ -107,7 +120,7 @@ def test_a_gap_is_the_fault_of_the_machine_and_five_seconds_are_none():
 
 
 def test_a_gap_between_two_steps_counts_against_the_later_one():
-    reader = SampleReader(Waits(), is_user_mode=False)
+    reader = StepSampleReader(Waits(), is_user_mode=False)
     steps = [reader.read("f", format_samples({at: [], at + 1: []}), {}, at) for at in (0, 9, 11)]
     assert [step.gap_s for step in steps] == [None, 8, None]
 

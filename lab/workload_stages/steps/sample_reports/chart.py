@@ -8,6 +8,7 @@ from itertools import batched, groupby
 from typing import Any
 
 from lab.core.formatting import format_number
+from lab.core.sampled_quantities import CORES, CPU_LIMIT, MEMORY_CURRENT, MEMORY_MAX, WORKING_SET
 from lab.core.texts import printable
 from lab.stages.common.values.tables import Columns, Labels
 from lab.workload_stages.pod_history.timeline import Event, Kind, Limit
@@ -16,14 +17,7 @@ from lab.workload_stages.steps.report import find_origin
 from lab.workload_stages.steps.sample_reports import series as lines
 from lab.workload_stages.steps.sample_reports.series import Line, Series
 from lab.workload_stages.steps.samples.parser import StepSamples
-from lab.workload_stages.steps.samples.values import (
-    CORES,
-    CPU_LIMIT,
-    MEMORY_CURRENT,
-    MEMORY_MAX,
-    UNREPRESENTATIVE_CPU,
-    WORKING_SET,
-)
+from lab.workload_stages.steps.samples.values import UNREPRESENTATIVE_CPU
 
 COLOURS = 6
 """Further series get panels of their own, so that no two lines of a panel share a colour."""
@@ -243,9 +237,12 @@ def _draw_cache(panel: _Panel, series: Series, colour: str) -> None:
         lines.trace(panel.steps, series.pod, series.container, item) for item in (MEMORY_CURRENT, WORKING_SET)
     )
     panel.plot(panel.memory, upper, color=colour, **WITH_CACHE)
-    times = [time_s - panel.origin_s for time_s, _ in upper]
-    bounds = [[value for _, value in line] for line in (lower, upper)]
-    panel.memory.fill_between(times, *bounds, color=colour, alpha=0.13, lw=0)
+    # An OOM kill can add a point to the working set alone.
+    totals = {time_s: value for time_s, value in upper if not math.isnan(value)}
+    times = [time_s - panel.origin_s for time_s, _ in lower]
+    bottom = [value for _, value in lower]
+    top = [totals.get(time_s, value) for time_s, value in lower]
+    panel.memory.fill_between(times, bottom, top, color=colour, alpha=0.13, lw=0)
 
 
 def _style_marker(kind: Kind) -> dict[str, Any]:

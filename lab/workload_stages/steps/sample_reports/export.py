@@ -3,11 +3,11 @@
 from collections.abc import Iterator, Sequence
 from typing import Any
 
+from lab.core.sampled_quantities import OF_CGROUP, OF_NODE, SampledQuantity
 from lab.stages.common.values.declarations import Value
 from lab.workload_stages.steps.observation import StepResults
 from lab.workload_stages.steps.report import find_origin
 from lab.workload_stages.steps.samples.parser import StepSamples
-from lab.workload_stages.steps.samples.values import OF_CGROUP, OF_NODE, Quantity
 
 
 def iter_rows(results: StepResults) -> Iterator[Value]:
@@ -17,7 +17,7 @@ def iter_rows(results: StepResults) -> Iterator[Value]:
         if step.state is None or step.state.samples is None:
             continue
         for pod, name, quantity, samples in _list_series(step.state.samples):
-            is_withheld = quantity.check_starvation(step.state.samples, pod) is not None
+            is_withheld = step.state.samples.check_starvation(quantity, pod) is not None
             for sample, value in quantity.select(samples):
                 yield Value(
                     pod=pod,
@@ -31,7 +31,7 @@ def iter_rows(results: StepResults) -> Iterator[Value]:
                 )
 
 
-def _list_series(step: StepSamples) -> Iterator[tuple[str, str, Quantity, Sequence[Any]]]:
+def _list_series(step: StepSamples) -> Iterator[tuple[str, str, SampledQuantity, Sequence[Any]]]:
     """Yield the pod, a name such as ``container app samples cores``, the quantity and the samples of each series."""
     for quantity in OF_NODE:
         yield "", f"samples {quantity.name}", quantity, step.node

@@ -6,10 +6,10 @@ from collections.abc import Iterator, Sequence, Set
 from dataclasses import dataclass
 
 from lab.core.formatting import MIB
+from lab.core.sampled_quantities import BYTES, SampledQuantity
 from lab.stages.common.values.tables import Labels, label_pods
 from lab.workload_stages.steps.observation import StepResult, StepResults
 from lab.workload_stages.steps.samples.parser import LONGEST_GAP_S, POD_ITSELF, CgroupSample, StepSamples
-from lab.workload_stages.steps.samples.values import WORKING_SET, Quantity
 
 MOST_PODS = 6
 SAME_ROUND_S = 0.5
@@ -75,12 +75,12 @@ def _iter_cgroups(attempts: Sequence[StepResults]) -> Iterator[tuple[tuple[str, 
             yield from step.cgroups.items()
 
 
-def trace(steps: Sequence[StepSamples], pod: str, container: str, quantity: Quantity) -> Line:
+def trace(steps: Sequence[StepSamples], pod: str, container: str, quantity: SampledQuantity) -> Line:
     """Return a quantity over time, with memory in MiB. The line breaks at a restart, at a gap and without a limit."""
     line: Line = []
     previous = None
     for step in steps:
-        is_withheld = quantity.check_starvation(step, pod) is not None
+        is_withheld = step.check_starvation(quantity, pod) is not None
         for sample, value in quantity.select(step.cgroups.get((pod, container), ())):
             if previous and (previous.instance != sample.instance or sample.time_s - previous.time_s > LONGEST_GAP_S):
                 line.append((previous.time_s, math.nan))
@@ -88,11 +88,11 @@ def trace(steps: Sequence[StepSamples], pod: str, container: str, quantity: Quan
             if is_withheld or not isinstance(value, int | float):
                 line.append((sample.time_s, math.nan))
             else:
-                line.append((sample.time_s, value / MIB if quantity.unit == WORKING_SET.unit else value))
+                line.append((sample.time_s, value / MIB if quantity.unit == BYTES else value))
     return line
 
 
-def trace_limit(steps: Sequence[StepSamples], series: Series, quantity: Quantity) -> Line:
+def trace_limit(steps: Sequence[StepSamples], series: Series, quantity: SampledQuantity) -> Line:
     """Return the limit over time. A pod's only container is bound by the lower of its own limit and the pod's.
 
     The pod's cgroup outlasts its container, so that line continues while the container waits for a restart.

@@ -1,13 +1,15 @@
 """Turn the cgroup counters that node-scripts/pod_memory.py has sampled into the values of each step."""
 
 from collections import deque
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping, Sequence, Set
 from dataclasses import dataclass, field
 from itertools import pairwise
 
+from lab.core.partial_text import UnknownPart
+from lab.core.sampled_quantities import MEMORY_HIGH, SampledQuantity
 from lab.core.samples import Bytes
 from lab.parsers.lines import Record, add_sources, filter_by_kind, parse_records
-from lab.parsers.starvation import Starvation, Waits
+from lab.parsers.starvation import Starvation, Waits, to_unknown_part
 from lab.rules.cgroups import parse_cpus
 
 SAMPLES_FILE = "samples.jsonl"
@@ -17,6 +19,7 @@ NO_LIMIT = "max"
 LONGEST_GAP_S = 5.0
 SHORTEST_RATE_S = 0.9
 """A CPU limit applies to periods of 0.1 s. Over a much shorter time than a second, usage could seem to exceed it."""
+_ABSENT_UNTIL_0_22 = frozenset({MEMORY_HIGH.name})
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -36,9 +39,12 @@ class CgroupSample:
     source: str
     memory_current: Bytes | None
     working_set: Bytes | None
-    memory_max: Bytes | str | None
-    cpu_limit: float | str | None
-    rate: Rate | None
+    memory_max: Bytes | str | None = None
+    memory_high: Bytes | str | None = None
+    cpu_limit: float | str | None = None
+    rate: Rate | None = None
+    absent: Set[str] = frozenset()
+    """The lists to which it does not belong. In any other, a value of None means that the kernel lacks the counter."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -48,6 +54,7 @@ class NodeSample:
     time_s: float
     source: str
     available_mib: int | None
+    absent: Set[str] = frozenset()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -71,8 +78,12 @@ class StepSamples:
         longest_s = max(later - earlier for earlier, later in pairwise(times))
         return longest_s if longest_s > LONGEST_GAP_S or not self.node else None
 
+    def check_starvation(self, quantity: SampledQuantity, pod: str) -> UnknownPart | None:
+        """Return why a starved node makes a list of a pod unknown, if it does."""
+        return to_unknown_part(self.starvation.get(pod)) if quantity.is_rate else None
 
-class SampleReader:
+
+class StepSampleReader:
     """Reads the files of consecutive steps. The first rate of a step needs the last sample of the previous one."""
 
     def __init__(self, waits: Waits, *, is_user_mode: bool) -> None:
@@ -122,8 +133,10 @@ class SampleReader:
             memory_current=current,
             working_set=None if current is None or inactive_file is None else Bytes(max(0, current - inactive_file)),
             memory_max=_read_memory_limit(record["memory.max"]),
+            memory_high=_read_memory_limit(record.get("memory.high")),
             cpu_limit=_read_cpu_limit(record["cpu.max"]),
             rate=_compute_rate(earlier, record) if earlier else None,
+            absent=frozenset() if "memory.high" in record else _ABSENT_UNTIL_0_22,
         )
 
 
