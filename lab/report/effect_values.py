@@ -10,6 +10,7 @@ from lab.claims.language import NOT_MEASURED, Claim
 from lab.report.article_order import reword_effect
 from lab.results.pool import Pool
 from lab.results.reading import Reading
+from lab.stages import by_name
 
 
 def read_effect(claim: Claim, result: Pool | None) -> EffectValue:
@@ -22,14 +23,32 @@ def read_effect(claim: Claim, result: Pool | None) -> EffectValue:
     return EffectValue(summarize([value.text for value in values]), False if False in marks else is_good)
 
 
+def select_attempts(claim: Claim, pool: Pool) -> Sequence[Reading]:
+    """Return the attempts whose values reports show for a claim, newest first. There is at least one.
+
+    They are those that count for the claim. None does if it was written later or does not apply to the version. Then
+    they are all attempts in which the stage did not give up, or else the shown one.
+    """
+    tally = pool.tallies.get(claim.id)
+    if tally and tally.counted:
+        return tally.counted
+    return [attempt for attempt in pool.members if not _has_given_up(attempt)] or [pool.shown]
+
+
+def _has_given_up(attempt: Reading) -> bool:
+    if attempt.observation is None or attempt.problem:
+        return False
+    return by_name[attempt.stage].blame_giving_up(attempt.observation) is not None
+
+
 def list_effects(claim: Claim, result: Pool) -> list[EffectValue]:
-    """Return the effect in each attempt that counts for the claim. If none does, return that of the shown attempt."""
-    if tally := result.tallies.get(claim.id):
-        values = [_read_in_attempt(claim, attempt) for attempt in tally.counted]
-    else:
-        # An effect is also shown for the versions to which its claim does not apply.
-        values = [_read_in_attempt(claim, attempt) for attempt in result.members if attempt.counts]
-    return values or [_read_in_attempt(claim, result.shown)]
+    """Return the effect in each of the selected attempts, except where a failure that is left out has cost it."""
+    values = []
+    for attempt in select_attempts(claim, result):
+        value = _read_in_attempt(claim, attempt)
+        if attempt.counts or value.text != NOT_MEASURED:
+            values.append(value)
+    return values or [EffectValue()]
 
 
 def list_headline_values(claim: Claim, results: Sequence[Pool]) -> list[str]:

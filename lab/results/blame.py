@@ -82,6 +82,8 @@ class Inquiry:
         observation = self.judged.observation
         if self.stage.is_final(observation):
             return Blame.PODS
+        if self.stage.blame_giving_up(observation) is Blame.MACHINE:
+            return Blame.MACHINE
         values = self.stage.values(observation)
         if any(value.is_withheld for value in values) or self.stage.find_disturbance(observation):
             return Blame.MACHINE

@@ -8,6 +8,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence, Set
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Literal
 
+from lab.core.blame import Blame
 from lab.core.model import Cell, Raw, Stamp, sha256_text
 from lab.core.node_scripts import hash_scripts
 from lab.experiment.model import Experiment
@@ -161,6 +162,8 @@ class Stage[ObservationT = Any](StagePods):
     """Returns a Markdown table of the pods before and after each upgrade of the node, if there was one."""
     explain_missing: Callable[[ObservationT], str] = lambda observation: ""
     """Returns a clause that says why some measured values are None, or an empty string if the cause is unknown."""
+    blame_giving_up: Callable[[ObservationT], Blame | None] = lambda observation: None
+    """For a stage that repeats invalid measurements: returns why it stopped trying, or None if it did not."""
     describe_disturbance: Callable[[ObservationT], str] = lambda observation: ""
     """Returns a short text on what disturbed the measurement, such as "CPU steal time was 15%", or an empty string."""
     find_disturbance: Callable[[ObservationT], Disturbance[ObservationT] | None] = lambda observation: None

@@ -7,6 +7,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any
 
+from lab.core.blame import Blame
 from lab.core.model import Raw
 from lab.kubernetes.node_facts import parse_node_facts
 from lab.manifest.workloads import get_mapping
@@ -16,7 +17,7 @@ from lab.parsers.starvation import PROVIDER
 from lab.rules.defaults import parse_resource_list, read_pod
 from lab.rules.pods import compute_pod_request
 from lab.stages.common.values.tables import PERCENTAGE, format_range
-from lab.stages.cpu.window import WindowUsage, parse_window
+from lab.stages.cpu.window import WindowUsage, parse_window, was_machine_busy
 
 NEIGHBOURS_FILE = "neighbours.json"
 """The names of the neighbours, if there are several. The files of each then start with its number, as in ``2-``."""
@@ -35,6 +36,7 @@ class Window:
     number: int | None
     usage: WindowUsage | None
     problems: tuple[str, ...]
+    was_machine_busy: bool = False
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -117,7 +119,8 @@ def _parse_round(raw: Raw, prefix: str, neighbour: str) -> Shares:
             specs |= {other: pods[other].spec for other in (name, neighbour) if other in pods}
             load = raw.get(f"{prefix}controller-{label}.json")
             usage, reasons = parse_window(raw[f"{prefix}window-{label}.jsonl"], load, plan["params"], pods[name].uid)
-            windows.append(Window(repetition=repetition, pod=name, number=number, usage=usage, problems=reasons))
+            window = Window(repetition=repetition, pod=name, number=number, usage=usage, problems=reasons)
+            windows.append(replace(window, was_machine_busy=was_machine_busy(usage, load)))
     kubelet = get_mapping(json.loads(raw.get("configz.json") or "{}"), "kubeletconfig")
     return Shares(
         seed=plan["seed"],
@@ -225,9 +228,22 @@ def explain_missing(shares: Shares) -> str:
     return next(filter(None, (part.name_round(_explain_missing_window(part)) for part in shares.rounds)), "")
 
 
+def blame_giving_up(shares: Shares) -> Blame | None:
+    """Return why the stage gave up before it had all its measurements, or None if it has them."""
+    failed = [window for part in shares.rounds for window in _list_last_failures(part)]
+    if not failed:
+        return None
+    return Blame.MACHINE if any(window.was_machine_busy for window in failed) else Blame.LAB
+
+
+def _list_last_failures(shares: Shares) -> list[Window]:
+    """Return the last try for each pod and repetition that has no valid measurement."""
+    last_tries = {(window.repetition, window.pod): window for window in shares.windows}
+    return [last_tries[turn] for turn, valid in zip(shares.turns, select_valid(shares), strict=True) if valid is None]
+
+
 def _explain_missing_window(shares: Shares) -> str:
-    open_turns = [turn for turn, window in zip(shares.turns, select_valid(shares), strict=True) if window is None]
-    failed = [window for window in shares.windows if (window.repetition, window.pod) in open_turns]
+    failed = _list_last_failures(shares)
     if not failed:
         return ""
     window = max(failed, key=lambda window: window.number or 0)

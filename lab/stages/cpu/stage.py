@@ -38,7 +38,7 @@ from lab.stages.common.pod_use import PodUse
 from lab.stages.cpu import loads
 from lab.stages.cpu.chart import draw
 from lab.stages.cpu.loads import Demand, select_neighbours, select_pods
-from lab.stages.cpu.observation import NEIGHBOURS_FILE, explain_missing, list_turns, parse
+from lab.stages.cpu.observation import NEIGHBOURS_FILE, blame_giving_up, explain_missing, list_turns, parse
 from lab.stages.cpu.report import notes, tables
 from lab.stages.cpu.spoiling import SpoilWatch
 from lab.stages.cpu.steal import find_disturbance, write_note
@@ -502,6 +502,7 @@ STAGE = Stage(
     tables=tables,
     notes=notes,
     explain_missing=explain_missing,
+    blame_giving_up=blame_giving_up,
     find_disturbance=find_disturbance,
     describe_disturbance=write_note,
     chart=draw,

@@ -7,6 +7,7 @@ import itertools
 import json
 import statistics
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from typing import Any
 
@@ -14,7 +15,13 @@ from lab.core.model import ParseError
 from lab.parsers.cpu_times import subtract_cpu_times
 from lab.parsers.lines import Record, filter_by_kind, parse_records
 from lab.rules import cgroups
-from lab.stages.common.other_work.contention import MAX_OTHER_WORK, MachineLoad, compute_load, find_load_problems
+from lab.stages.common.other_work.contention import (
+    MAX_OTHER_WORK,
+    MachineLoad,
+    compute_load,
+    find_load_problems,
+    is_too_busy,
+)
 from lab.stages.cpu.loads import Demand
 
 MAX_OTHER_CORES = 0.6
@@ -130,6 +137,17 @@ def parse_window(
         return usage, find_problems(usage, params, **limits)
     except (ParseError, ArithmeticError, AttributeError, LookupError, TypeError, ValueError) as error:
         return None, (f"{type(error).__name__}: {error}",)
+
+
+def was_machine_busy(usage: WindowUsage | None, load: str | None) -> bool:
+    """Return whether other work or steal time exceeded its limit. ``load`` is as for :func:`parse_window`."""
+    with suppress(AttributeError, TypeError, ValueError):
+        record = json.loads(load or "{}")
+        if usage is None:
+            return GIVEN_UP in record
+        limit = record.get("max_other_cores", MAX_OTHER_WORK)
+        return usage.steal > usage.max_steal or bool(usage.machine_load and is_too_busy(usage.machine_load, limit))
+    return False
 
 
 def _compute_usage(entries: Sequence[Record], snapshots: Sequence[Mapping[str, Any]], demand: Demand) -> WindowUsage:
