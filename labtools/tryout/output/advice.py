@@ -20,6 +20,7 @@ from lab.workload_stages.watch.observation import WatchedContainer, WatchedPod
 from lab.workload_stages.watch.outcome import Assessment, Cause, Indication, Outcome, decide
 from lab.workload_stages.watch.wording import describe_outcome
 from labtools.tryout.extension import LIMIT_S
+from labtools.tryout.memory import estimate_peak
 from labtools.tryout.output import logs, shutdown
 from labtools.tryout.rounds import Round
 from labtools.tryout.stand_ins import StandIn
@@ -28,6 +29,8 @@ from labtools.why.live import HEAVY_THROTTLING, MIN_PERIODS
 DURATION_STEP_S = 10
 LEAST_VOLUME_SHARE = 0.1
 """A volume that held less of its pod's peak has not filled it."""
+MOSTLY_CACHE = 0.5
+"""A peak was mostly cache if less than this share of it remains without caches."""
 FAR_BELOW = 0.5
 LEAST_SHORTFALL_MIB = 16
 """A memory request is far below the usage if it is less than this share of it, and short by this much."""
@@ -105,6 +108,9 @@ def describe(title: str, answers: Mapping[str, PodAnswer]) -> str:
         sentences.append(f"{sentence[0].upper()}{sentence[1:]}.")
     for answer in answers.values():
         sentences += [advice for _, advice in shutdown.list_problems(answer.pod, is_brief=is_brief) if advice]
+    # The figures differ a little, so each container has the sentence of its newest version.
+    caches = {name: text for answer in answers.values() for name, text in _describe_caches(answer)}
+    sentences += caches.values()
     *_, newest = answers.values()
     sentences += list_low_requests(newest.watch, newest.name)
     return " ".join(dict.fromkeys(sentences))
@@ -244,6 +250,21 @@ def _iter_exit_advice(pod: WatchedPod, container: WatchedContainer) -> Iterator[
             yield "Its peak was close to the memory limit: add --find-limit to test whether that is the cause."
     elif container.exit_code == 0 and container.kind != INIT and container.restart_policy == "Always":
         yield KEEP_RUNNING
+
+
+def _describe_caches(answer: PodAnswer) -> Iterator[tuple[str, str]]:
+    """Yield each container whose peak is near its limit mostly because of caches, with a sentence that says so.
+
+    The samples miss the last allocation before an OOM kill, which also displaces the caches.
+    """
+    for name, container in answer.pod.containers.items():
+        usage = answer.watch.read_usage(answer.name, name)
+        if not usage.is_full or usage.oom_kills or container.find(Kind.OOM_KILL):
+            continue
+        used_mib = estimate_peak(usage.peak_mib, answer.watch.list_samples(answer.name, name))
+        if used_mib is not None and used_mib < MOSTLY_CACHE * (usage.peak_mib or 0):
+            size = format_size(used_mib)
+            yield name, f"The peak of container {name} was mostly reclaimable cache: without caches, it was {size}."
 
 
 def list_low_requests(watch: Round, pod: str) -> list[str]:

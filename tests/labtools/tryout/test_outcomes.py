@@ -13,10 +13,12 @@ from lab.terminal import console
 from lab.workload_stages.pod_history.timeline import Event, Kind, Limit
 from lab.workload_stages.watch import stage
 from lab.workload_stages.watch.expectations import Expectations, read_expectations
+from lab.workload_stages.watch.observation import Usage
 from lab.workload_stages.watch.outcome import Assessment, Cause, Outcome, decide
 from lab.workload_stages.watch.wording import describe_outcome
 from labtools.tryout.limits.trials import Target, read_trial
-from labtools.tryout.output import all_pods, images
+from labtools.tryout.memory import Sample
+from labtools.tryout.output import advice, all_pods, images
 from labtools.tryout.report import choose_titles
 from labtools.tryout.rounds import parse_round
 from tests.helpers.load import starve
@@ -201,6 +203,40 @@ def test_a_low_request_and_a_variable_of_the_nodes_size_are_named(show):
     text = " ".join(show("used", "unused")[1].split())
     assert re.search(r"Container client uses 4\d MiB but requests 8Mi", text)
     assert "$GOMAXPROCS (limits.cpu) gets the node's allocatable amount" in text
+
+
+def describe_memory(*, peak_mib, used_mib, cache_mib, oom_kills=0, versions=("v1.37.1",)):
+    """Return the paragraph about a container with a limit of 128 MiB."""
+    name = make_pod_name(WORKLOADS["used"])
+    pod = WATCH.pods[name]
+    usage = Usage(limit_mib=128, peak_mib=peak_mib, oom_kills=oom_kills, is_exact=True)
+    pod = replace(pod, containers={**pod.containers, "client": replace(pod.containers["client"], usage=usage)})
+    answers = {}
+    for index, version in enumerate(versions):
+        sample = Sample(time_s=0, instance="a", used_mib=used_mib + index, cache_mib=cache_mib)
+        samples = [replace(sample, time_s=second) for second in range(10)]
+        watch = replace(WATCH, pods={name: pod}, samples={(WATCH.stored[name].uid, "client"): samples})
+        answers[version] = advice.PodAnswer.from_round(watch, name, read_expectations(WORKLOADS["used"]))
+    return advice.describe("Pod used", answers)
+
+
+def test_a_peak_at_the_limit_that_was_mostly_cache_is_also_given_without_it():
+    text = describe_memory(peak_mib=128, used_mib=30, cache_mib=98, versions=("v1.36.5", "v1.37.1"))
+    assert re.findall(r"container (\w+) was mostly .*? without caches, it was (\d+) MiB", text) == [("client", "31")]
+
+
+@pytest.mark.parametrize(
+    "memory",
+    [
+        {"peak_mib": 80, "used_mib": 10, "cache_mib": 70},
+        {"peak_mib": 128, "used_mib": 100, "cache_mib": 28},
+        {"peak_mib": 128, "used_mib": 10, "cache_mib": 5},
+        {"peak_mib": 128, "used_mib": 30, "cache_mib": 98, "oom_kills": 1},
+    ],
+    ids=["far from the limit", "little cache", "a spike between samples", "killed"],
+)
+def test_other_peaks_are_not_put_down_to_caches(memory):
+    assert "caches" not in describe_memory(**memory)
 
 
 def test_a_long_log_gets_the_rest_of_the_screen(show):
