@@ -66,7 +66,7 @@ def rank_by_usage(pods: Sequence[RankedPod]) -> Groups:
 
 MODELS = {
     "class_tiers": Model(title="QoS class", rank=rank_by_class, varies="qos"),
-    "kubelet_source": Model(title="usage minus request", rank=rank_as_kubelet, varies="above_request_bytes"),
+    "kubelet_source": Model(title="the kubelet's rule", rank=rank_as_kubelet, varies="above_request_bytes"),
     "priority_first": Model(title="priority first", rank=rank_by_priority, varies="priority"),
     "usage_only": Model(title="usage alone", rank=rank_by_usage, varies="usage_bytes"),
 }

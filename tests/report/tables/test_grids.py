@@ -106,7 +106,7 @@ def test_eviction_shows_usage_minus_request_and_then_each_prediction_once(readin
     assert columns["Memory usage"] == ["51 MiB", "201 MiB", "151 MiB", "101 MiB", "51 MiB"]
     assert columns["Usage minus request"][:2] == ["+51 MiB", "-55 MiB"]
     assert not [title for title in (*columns, *columns_of(analysis, "eviction", "details")) if "Predicted" in title]
-    assert columns["Evicted as number"] == details["Predicted by usage minus request"] == list("12345")
+    assert columns["Evicted as number"] == details["Predicted by the kubelet's rule"] == list("12345")
     assert details[f"Predicted by QoS class\n{AFFECTED}"] == ["1-3", "4", "5", "1-3", "1-3"]
     assert details["Predicted by usage alone"] == ["4-5", "1", "2", "3", "4-5"]
 
