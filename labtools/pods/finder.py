@@ -31,6 +31,7 @@ from labtools.helm.actions import explains_error
 from labtools.helm.documents import may_contain_pod
 from labtools.pods.fields import find_unknown_fields
 from labtools.pods.scope import Placement, Scopes
+from labtools.reader.empty_blocks import is_empty_block
 from labtools.reader.parts import ObjectPart, Role
 from labtools.reader.sources import Document, Source, get_item
 from labtools.reader.stream import InputPart, Renderable, read_parts
@@ -360,8 +361,7 @@ def _is_stored_pod(matches: Sequence[Workload]) -> bool:
 
 
 def _has_empty_block(value: object) -> bool:
-    blocks = (node.get("resources") for node in fragments.walk_mappings(value))
-    return any(isinstance(block, dict) and not any(block.values()) for block in blocks)
+    return any(is_empty_block(node.get("resources")) for node in fragments.walk_mappings(value))
 
 
 def _may_change_pod(text: str) -> bool:

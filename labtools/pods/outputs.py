@@ -1,7 +1,7 @@
 """Render the charts of an input for some versions, and choose the output that has the deployed pods."""
 
 import os
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
@@ -24,6 +24,7 @@ Served = Mapping[tuple[str, int], ChartRendering]
 """What charts have rendered for the API servers, by their directory and the minor version."""
 ByMinors = Mapping[helm.Minors, ChartRendering]
 """The renderings of a chart with the same values. One stands for all versions that cannot differ."""
+ChartValues = tuple[ChartInput, Variant]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -54,13 +55,17 @@ class RenderedInput:
 
     def __init__(self, reader: InputReader, renderable: Renderable, plan: RenderingPlan) -> None:
         self._reader = reader
-        histories = _render([chart for chart in renderable.charts if not chart.is_parent], plan, reader)
+        self._plan = plan
+        histories = _render(_list_variants(renderable.charts, plan), plan, reader)
         self.units: list[RenderedUnit] = []
         self.other_renderings: list[ChartRendering] = []
+        self._defaults: dict[str, chart_gaps.History] = {}
         for job, history in histories:
             if job.variant is not job.chart.variants[0]:
                 self.other_renderings += history.values()
-            elif unit := self._merge_chart(history):
+                continue
+            self._defaults[job.chart.folder] = _label(history)
+            if unit := self._merge_chart(history):
                 self.units.append(unit)
         self.builds = [source for source in renderable.builds if not source.is_replaced]
         self.units += _list_overlays(self.builds)
@@ -71,6 +76,13 @@ class RenderedInput:
         self._by_chart = {os.path.realpath(unit.root): unit for unit in self.units if unit.chart}
         self._by_output = {file: unit for unit in self.units for file in unit.outputs}
         reader.kustomizations.replace_roots((), {file: unit.root for file, unit in self._by_output.items()})
+
+    def try_values(self, trials: Iterable[ChartValues]) -> list[Unjudged]:
+        """Render charts with further values files, for ``other_renderings``. Return the failures."""
+        histories = [history for _, history in _render(trials, self._plan, self._reader)]
+        self.other_renderings += [rendering for history in histories for rendering in history.values()]
+        gaps = chart_gaps.list_trial_gaps(list(map(_label, histories)), self._defaults)
+        return [_excuse_values(gap, Variant()) for gap in gaps]
 
     def has_chart(self, real_path: str) -> bool:
         return real_path in self._by_chart
@@ -102,15 +114,19 @@ class RenderedInput:
         return RenderedUnit(root=newest.job.chart.folder, outputs=outputs, chart=chart)
 
 
-def _render(
-    inputs: Sequence[ChartInput], plan: RenderingPlan, reader: InputReader
-) -> list[tuple[RenderingJob, ByMinors]]:
-    """Return each chart with each of the planned values. The parent of a subchart has the pods of its defaults."""
-    served = plan.served or {}
-    planned: list[dict[helm.Minors, RenderingJob]] = []
+def _list_variants(inputs: Sequence[ChartInput], plan: RenderingPlan) -> Iterator[ChartValues]:
+    """Yield each chart with each of the planned values. The parent of a subchart has the pods of its defaults."""
     for chart in inputs:
         variants = chart.variants if plan.tries_values else chart.variants[:1]
-        planned += [_plan_jobs(chart, variant, plan) for variant in (variants[1:] if chart.is_subchart else variants)]
+        if not chart.is_parent:
+            yield from ((chart, variant) for variant in (variants[1:] if chart.is_subchart else variants))
+
+
+def _render(
+    variants: Iterable[ChartValues], plan: RenderingPlan, reader: InputReader
+) -> list[tuple[RenderingJob, ByMinors]]:
+    served = plan.served or {}
+    planned = [_plan_jobs(chart, variant, plan) for chart, variant in variants]
     missing = [job for jobs in planned for minors, job in jobs.items() if (job.chart.folder, minors[-1]) not in served]
     rendered = iter(render_all(missing, reader.selection))
     histories: list[tuple[RenderingJob, ByMinors]] = []

@@ -18,12 +18,31 @@ def list_gaps(histories: Sequence[History], *, keeps_values: bool = False) -> It
 
     A chart that fails with all values is one part. With ``keeps_values``, its deployed values files are parts too.
     """
-    jobs = [_get_last(history).job for history in histories if _has_objects(history)]
-    taken = {job.variant.name for job in jobs if job.variant.fit is not Fit.UNLIKELY}
+    taken = _list_taken(histories)
     for variants in group_pairs((_get_last(history).job.chart.folder, history) for history in histories).values():
         kept = [history for history in variants if not _is_wrong_guess(history, variants[0], taken)]
         is_subchart = _get_last(variants[0]).job.chart.is_subchart
         yield from _list_subchart_gaps(kept) if is_subchart else _list_chart_gaps(kept, keeps_values)
+
+
+def list_trial_gaps(trials: Sequence[History], defaults: Mapping[str, History]) -> Iterator[Unjudged]:
+    """Yield a part for each further values file that failed. ``defaults`` are by the directory of their chart.
+
+    Such files are only some of a chart's environments, so they do not excuse defaults that fail.
+    """
+    taken = _list_taken(trials)
+    for history in trials:
+        failure = _describe_variant(history)
+        default = defaults[_get_last(history).job.chart.folder]
+        is_about_values = failure and failure.noun == VALUES_FILE and failure.gap is not Gap.TOOL_MISSING
+        if failure and is_about_values and not _is_wrong_guess(history, default, taken):
+            yield _add_values(failure, history)
+
+
+def _list_taken(histories: Sequence[History]) -> set[str]:
+    """Return the values files with which some chart renders, unless they are unlikely for it."""
+    jobs = [_get_last(history).job for history in histories if _has_objects(history)]
+    return {job.variant.name for job in jobs if job.variant.fit is not Fit.UNLIKELY}
 
 
 def _has_objects(history: History) -> bool:
@@ -48,11 +67,7 @@ def _list_chart_gaps(variants: Sequence[History], keeps_values: bool) -> list[Un
     first = _get_last(variants[0]).job
     if all(rendering.is_empty and not rendering.error for history in variants for rendering in history.values()):
         return [Unjudged(Gap.EMPTY, first.chart.folder, CHART)]
-    failures = [
-        _add_values(failure, history, is_first=history is variants[0])
-        for history in variants
-        if (failure := _describe_variant(history))
-    ]
+    failures = [_add_values(failure, history) for history in variants if (failure := _describe_variant(history))]
     rendered = [_get_last(history).job.variant for history in variants if _has_objects(history)]
     if any(variant.role is Role.DEPLOYED and variant.fit is not Fit.UNLIKELY for variant in rendered):
         return [part for part in failures if (part.gap, part.noun) != (Gap.VALUES_FAILED, CHART)]
@@ -67,22 +82,20 @@ def _list_chart_gaps(variants: Sequence[History], keeps_values: bool) -> list[Un
     return failures
 
 
-def _add_values(failure: Unjudged, history: History, *, is_first: bool) -> Unjudged:
+def _add_values(failure: Unjudged, history: History) -> Unjudged:
     """Give a failure its chart and its values files, and tell whether those are deployed together.
 
-    A file beside the chart is a guess, and a file in ``ci`` or ``tests`` may be meant to fail. The first values are
-    the defaults or those of ``-f``, which may be for another chart. And a chart need not support old versions.
+    The values of ``-f`` may be for another chart. And a chart need not support old versions.
     """
     last = _get_last(history)
     variant = last.job.variant
     if failure.noun != VALUES_FILE:
         return replace(failure, chart=last.job.chart.folder)
-    is_own = variant.fit is Fit.CERTAIN and variant.role is Role.DEPLOYED and not is_first
     return replace(
         failure,
         chart=last.job.chart.folder,
         values_files=tuple(file.name for file in variant.files),
-        is_deployed=failure.gap is not Gap.VALUES_FAILED or (is_own and bool(last.error)),
+        is_deployed=failure.gap is not Gap.VALUES_FAILED or (variant.must_render and bool(last.error)),
     )
 
 

@@ -14,6 +14,7 @@ from labtools.helm.chart import Chart
 from labtools.helm.charts import CHART_FILE, name_in_chart
 from labtools.helm.values_files import ValuesFile
 from labtools.reader.chart_files import find_innermost_chart, is_replaced_by_chart
+from labtools.reader.empty_blocks import may_add_block
 from labtools.reader.listing import ListedFile, Listing
 from labtools.reader.objects import has_top_level_object
 from labtools.reader.parts import Fit, Role
@@ -23,8 +24,9 @@ lazy from labtools.external.programs import ToolFailure, ToolResult
 lazy from labtools.helm.dependencies import ChartDownloader
 lazy from labtools.reader.fits import rate_fits
 
-_TRIAL_VALUES = re.compile(r"ci/|docs?/|example|test|.*[._-](?:example|sample)\.\w+$")
-"""Values that only try a chart out, such as ``ci/a.yaml`` or ``values.example.yaml``."""
+_TRIAL_VALUES = re.compile(r"(?:ci|docs?|testdata)/|(?:example|test)s?(?![a-z])|.*[._-](?:example|sample)\.\w+$")
+"""Values that only try a chart out, such as ``ci/a.yaml`` or ``values.example.yaml``, but not ``testnet.yaml``."""
+_TRIAL_FOLDER = re.compile(r"(?<![a-z])(?:(?:doc|example|sample|test)s?|documentation|e2e|testdata)(?![a-z])")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -34,6 +36,8 @@ class Variant:
     files: tuple[ValuesFile, ...] = ()
     role: Role = Role.DEPLOYED
     fit: Fit = Fit.CERTAIN
+    must_render: bool = False
+    """Whether a scan fails if helm cannot render this values file."""
 
     @property
     def name(self) -> str:
@@ -52,6 +56,8 @@ class ChartInput:
     """Whether it lies in ``charts`` of another chart of the input, whose rendering has the pods that are deployed."""
     is_parent: bool = False
     """Whether the input has only whole subcharts of it. Those get its values, but their pods need no parent."""
+    is_overridden: bool = False
+    """Whether it gets only the values of ``-f``."""
 
 
 @dataclass
@@ -134,6 +140,7 @@ class ChartFinder:
                 failure=failure,
                 is_subchart=is_subchart,
                 is_parent=folder in parents,
+                is_overridden=deployed_with in overridden,
             )
             found.inputs.append(entry)
         found.inputs = _rate_guesses(found.inputs, values_finder.reserved)
@@ -223,12 +230,27 @@ class ChartFinder:
             if gap := find_values_gap(path, name, chart, self.listing):
                 found.add_gap(path, gap)
                 continue
-            fit = Fit.LIKELY if name.startswith("../") else Fit.CERTAIN
-            if fit is Fit.LIKELY and is_template(read_if_possible(path)):
-                continue
-            role = Role.BASE if _TRIAL_VALUES.match(name) else Role.DEPLOYED
-            variants.append(Variant(files=(ValuesFile(format_file_name(path), path),), role=role, fit=fit))
+            if not (name.startswith("../") and is_template(read_if_possible(path))):
+                variants.append(make_variant(path, folder, chart, self.listing))
         return variants
+
+
+def make_variant(path: str, folder: str, chart: Chart, listing: Listing) -> Variant:
+    """Return the variant of a values file. Outside the chart it is a guess, which may fail unless it adds a block."""
+    name = name_in_chart(path, folder)
+    files = (ValuesFile(format_file_name(path), path),)
+    role = Role.BASE if _TRIAL_VALUES.match(name) else Role.DEPLOYED
+    if not name.startswith("../"):
+        return Variant(files=files, role=role, must_render=role is Role.DEPLOYED)
+    must_render = role is Role.DEPLOYED and may_add_block(path, chart) and not _is_in_trial_folder(path, listing)
+    return Variant(files=files, role=role, fit=Fit.LIKELY, must_render=must_render)
+
+
+def _is_in_trial_folder(path: str, listing: Listing) -> bool:
+    """Return whether a folder of tests, examples or documentation lies between an argument and a file."""
+    folder = Path(os.path.abspath(path)).parent
+    roots = [root for root in map(os.path.abspath, listing.paths) if folder.is_relative_to(root)]
+    return bool(roots) and all(_TRIAL_FOLDER.search(str(folder.relative_to(root)).lower()) for root in roots)
 
 
 def _rate_guesses(inputs: Sequence[ChartInput], reserved: Collection[str]) -> list[ChartInput]:

@@ -12,7 +12,8 @@ templates mention as ``.Values.KEY``. For a chart ``shop`` whose defaults have `
     envs/prod/values.yaml    image: a               not tried, because it is neither in the chart nor beside it
 
 The check names the last two as unused, unless they fit another chart; see :mod:`.fits`. A file beside several charts
-that has the name of one is only for that chart; see :class:`ValuesFinder`.
+that has the name of one is only for that chart; see :class:`ValuesFinder`. The scan also tries some files that lie
+elsewhere; see :mod:`labtools.scan.outside_values`.
 """
 
 import functools
@@ -93,7 +94,7 @@ class ValuesFinder:
         by_name = group_pairs((name, chart) for chart in charts for name in _list_names(chart))
         pairs = []
         for file in files:
-            owners = _find_owners(file, by_name) if len(charts) > 1 else set()
+            owners = _find_owners(file, Path(file).stem, by_name) if len(charts) > 1 else set()
             pairs += [(owner, file) for owner in owners or [""]]
             if owners:
                 self.reserved.add(os.path.realpath(file))
@@ -108,9 +109,23 @@ def _split_words(name: str) -> Words:
     return tuple(_WORD.findall(name.lower()))
 
 
-def _find_owners(file: str, by_name: Mapping[Words, Sequence[Chart]]) -> set[str]:
-    """Return the real paths of the charts with the longest name in that of a file, among those that can use it."""
-    words = _split_words(Path(file).stem)
+def select_charts(file: str, charts: Mapping[str, Chart]) -> list[str]:
+    """Return the directories of the charts for which a file outside of them may have values.
+
+    A path such as ``envs/web/prod.yaml`` is only for the chart that it names. A name that several charts have, such as
+    that of their directory ``helm``, tells nothing.
+    """
+    root = os.path.commonpath(map(os.path.abspath, [file, *charts]))
+    by_name = group_pairs((name, chart) for chart in charts.values() for name in _list_names(chart))
+    unique = {name: named for name, named in by_name.items() if len(named) == 1}
+    if owners := _find_owners(file, os.path.relpath(file, root), unique):
+        return [folder for folder in charts if os.path.realpath(folder) in owners]
+    return [folder for folder, chart in charts.items() if _is_values_beside(file, chart)]
+
+
+def _find_owners(file: str, label: str, by_name: Mapping[Words, Sequence[Chart]]) -> set[str]:
+    """Return the real paths of the charts with the longest name in a file's ``label``, among those that can use it."""
+    words = _split_words(label)
     names = [words[start:stop] for start, stop in combinations(range(len(words) + 1), 2)]
     matches = [(len("-".join(name)), chart) for name in names for chart in by_name.get(name, ())]
     by_length = group_pairs(match for match in matches if _is_values_beside(file, match[1]))
@@ -170,11 +185,14 @@ def find_values_gap(path: str, name: str, chart: Chart, listing: Listing) -> Gap
     """
     if _HIDDEN.search(name) and not listing.has(path):
         return Gap.NOT_ENTERED
-    text = read_if_possible(path)
-    if text.startswith(VAULT) or "sops" in parse_mapping(text):
+    if is_encrypted(read_if_possible(path)):
         return Gap.ENCRYPTED
     may_be_data = not name.startswith("../") and chart.names_file(name) and not has_values_name(path)
     return Gap.VALUES_UNUSED if may_be_data else None
+
+
+def is_encrypted(text: str) -> bool:
+    return text.startswith(VAULT) or "sops" in parse_mapping(text)
 
 
 def resembles_values(path: str, chart: Chart) -> bool:
@@ -183,9 +201,12 @@ def resembles_values(path: str, chart: Chart) -> bool:
 
 
 def has_key_of(path: str, chart: Chart) -> bool:
-    """Return whether a file has a key that a chart knows or uses, also through a library chart."""
-    keys = {*chart.values, *chart.used_keys, *list_passed_keys(chart)}
-    return not keys.isdisjoint(_read_keys(read_if_possible(path)) or ())
+    return not list_chart_keys(chart).isdisjoint(_read_keys(read_if_possible(path)) or ())
+
+
+def list_chart_keys(chart: Chart) -> set[str]:
+    """Return the top-level keys that a chart knows or uses, also through a library chart."""
+    return {*chart.values, *chart.used_keys, *list_passed_keys(chart)}
 
 
 def list_passed_keys(chart: Chart) -> set[str]:

@@ -39,6 +39,7 @@ from labtools.scan.unseen import is_unseen
 from labtools.unjudged.gaps import CHART, Gap, Unjudged
 lazy from labtools.cluster.client import ClusterReader, KubectlError
 lazy from labtools.scan.named_charts import NamedChart
+lazy from labtools.scan.outside_values import list_trials
 lazy from labtools.scan.rendered import RenderedFindings
 lazy from labtools.scan.values_files import scan_values_files
 
@@ -193,6 +194,10 @@ class Scan:
         """Apply the LimitRanges and GitLab Runner versions from all inputs, and return the report."""
         self.report.diagnoses = self._pods.finish()
         rendering = self._finder.rendering
+        if rendering:
+            trials = list_trials(self._finder.list_unplaced_values(), self._finder.reader.charts, self._finder.listing)
+            for gap in rendering.try_values(trials):
+                self.report.account.add(gap)
         if rendering or self._named:
             scans = scan_values_files(rendering.other_renderings, self._selection) if rendering else []
             RenderedFindings(self._finder, self.report, self._named).complete(self._plain, scans)

@@ -132,16 +132,20 @@ def test_an_example_of_values_that_does_not_render_fails_no_scan(example):
     assert run("scan in --render")[0] == 3
 
 
-def test_unplaced_values_with_an_empty_block_are_named_but_fail_no_scan():
-    write(chart("in/shop", web=TAKES_FIELDS) | {"in/envs/eu/a.yaml": BLOCK, "in/envs/us/a.yaml": "pod: {a: b}"})
+UNTRIED = "pod: {}\nresources: {}"
+"""Its block is not below a key, so it is likely that of a container."""
+
+
+def test_untried_values_with_an_empty_block_are_named_but_fail_no_scan():
+    write(chart("in/shop", web=TAKES_FIELDS) | {"in/envs/eu/a.yaml": UNTRIED, "in/envs/us/a.yaml": "pod: {a: b}"})
 
     code, output = run("scan in --render --strict")
 
     assert (code, "Use: lab scan in/shop -f in/envs/eu/a.yaml\n" in output, "envs/us" in output) == (0, True, False)
 
 
-def test_each_values_file_outside_a_chart_gets_its_command():
-    write(chart("in/shop", web=TAKES_FIELDS) | {"in/envs/eu/a.yaml": BLOCK, "in/envs/us/a.yaml": BLOCK})
+def test_each_untried_values_file_outside_a_chart_gets_its_command():
+    write(chart("in/shop", web=TAKES_FIELDS) | {"in/envs/eu/a.yaml": UNTRIED, "in/envs/us/a.yaml": UNTRIED})
 
     commands = re.findall("Use: (.*)", run("scan in --render")[1])
 
