@@ -65,3 +65,28 @@ def test_the_restart_policy_is_defaulted_only_for_a_load(load, written, policy):
 
 def test_a_removed_field_is_part_of_the_stamp():
     assert render_pod(apply(nodeSelector={"a": "valid"})) != render_pod(apply(nodeSelector={"a": "not valid"}))
+
+
+@pytest.mark.parametrize(
+    ("source", "is_read_only"),
+    [
+        ({"persistentVolumeClaim": {"claimName": "assets", "readOnly": True}}, True),
+        ({"nfs": {"server": "files", "path": "/", "readOnly": True}}, True),
+        ({"persistentVolumeClaim": {"claimName": "assets", "readOnly": False}}, False),
+        ({"persistentVolumeClaim": {"claimName": "assets"}}, False),
+    ],
+)
+def test_a_replaced_volume_stays_read_only_in_every_container(source, is_read_only):
+    data, cache = ({"name": name, "mountPath": f"/{name}"} for name in ("data", "cache"))
+    spec = {
+        "initContainers": [{"name": "setup", "image": "app:1", "volumeMounts": [data]}],
+        "containers": [{"name": "app", "image": "app:1", "volumeMounts": [data, cache]}],
+        "volumes": [{"name": "data", **source}, {"name": "cache", "emptyDir": {}}],
+    }
+
+    pod = substitute(Case(name="web", spec=spec), ["sleep"], {}, False, real_images=True).pod["spec"]
+
+    expected = data | {"readOnly": True} if is_read_only else data
+    assert pod["volumes"][0] == {"name": "data", "emptyDir": {}}
+    assert pod["initContainers"][0]["volumeMounts"] == [expected]
+    assert pod["containers"][0]["volumeMounts"] == [expected, cache]

@@ -54,7 +54,17 @@ def _replace_volumes(draft: Draft, is_selected: Callable[[JSON], bool]) -> list[
         if is_selected(volume):
             names.append(str(volume["name"]))
             draft.spec["volumes"][index] = {"name": volume["name"], "emptyDir": {}}
+            if any(get_mapping(volume, source).get("readOnly") for source in volume):
+                _mount_read_only(draft, volume["name"])
     return names
+
+
+def _mount_read_only(draft: Draft, volume_name: str) -> None:
+    """An emptyDir has no ``readOnly`` field, so its mounts get that of the volume that it replaces."""
+    for container in draft.containers:
+        for mount in container.get("volumeMounts", ()):
+            if mount["name"] == volume_name:
+                mount["readOnly"] = True
 
 
 def _edit_new_volumes(draft: Draft) -> list[str]:
@@ -115,7 +125,7 @@ NEEDS = (
         reason="replaced by an emptyDir, because the lab has no storage",
         decides=decisions.STORAGE,
         removes=("container.volumeDevices",),
-        edits=("spec.volumes",),
+        edits=("spec.volumes", "container.volumeMounts"),
         edit=_edit_storage,
         real_images=True,
     ),
