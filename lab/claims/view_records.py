@@ -1,6 +1,7 @@
 """The mappings and lists of a stage's view as an expression sees them. They record what it reads."""
 
 import math
+import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Any, Self
@@ -24,6 +25,10 @@ from lab.core.partial_text import (
 from lab.core.reads import Keys, Read
 from lab.core.samples import SampleList
 from lab.parsers.cgroup_files import KeyedText
+
+_PRINTED = ("values", "log", "previous_log")
+"""The records of what a program has printed as ``NAME=value``."""
+_NUMERIC_START = re.compile(r"[+-]?\d")
 
 
 class Unexplained(Missing):
@@ -94,6 +99,8 @@ class ViewRecord:
             raise ValueError(f"{label} has the type {type(value).__name__}, which a claim cannot read")
         if key == "Ready" and value == "Unknown":
             return operands.UnknownReadiness(value)
+        if isinstance(value, str) and _NUMERIC_START.match(value) and Read.locate((*self._keys, key)).name in _PRINTED:
+            return operands.PrintedFigure(value)
         # The strings in lists are names.
         is_text = isinstance(value, str) and (not self.is_mapping or str(key).startswith("cpuset"))
         return operands.Text(value) if is_text else value

@@ -1,6 +1,7 @@
 """Claims compare by value, and a comparison without meaning never gives a verdict."""
 
 import operator
+from datetime import timedelta, timezone
 
 import pytest
 from hypothesis import given
@@ -154,3 +155,56 @@ def test_a_string_matches_one_of_several_spellings():
 @pytest.mark.parametrize(("left", "right"), [(["a"], ["a", "b"]), ([], ["a"]), ({"a": 1}, {"a": 1, "b": 1})])
 def test_a_collection_does_not_equal_a_larger_one(left, right):
     assert (equal(left, right), equal(right, left), equal(right, right)) == (False, False, True)
+
+
+def evaluate_printed(expression, **printed):
+    """Evaluate an expression in which ``OUT`` stands for the values of a command, and ``APP`` for a container."""
+    container = {"log": printed, "previous_log": printed}
+    view = {"steps": {"ask": {"values": printed, "pods": {"web": {"containers": {"app": container}}}}}}
+    expression = expression.replace("OUT", "steps.ask.values").replace("APP", "steps.ask.pods.web.containers.app")
+    return evaluate(expression, view)
+
+
+@pytest.mark.parametrize("text", ["1200ms", "95%", "2m5s", "850µs", "6.12.0", "-3dB", "+5 s", "2026-01-09"])
+@pytest.mark.parametrize(
+    "expression",
+    [
+        "OUT.x < '200ms'",
+        "'200ms' >= OUT.x",
+        "OUT.x < 200",
+        "OUT.x < OUT.name",
+        "APP.log.x > APP.previous_log.x",
+        "max(OUT.x, OUT.size) == '1Gi'",
+        "sorted([[OUT[name], name] for name in OUT])[0][1] == 'x'",
+        "within(OUT.x, 0, 200)",
+    ],
+)
+def test_a_printed_value_with_an_unknown_unit_has_no_order(expression, text):
+    reason = evaluate_printed(expression, x=text, size="1Gi", name="web")
+    assert "print the number alone, with the unit in its name" in reason
+
+
+@pytest.mark.parametrize(
+    "expression",
+    [
+        "OUT.size > '200Mi' and OUT.size < 'max' and mib(OUT.size) == 1024 and OUT.signed < 6",
+        "OUT.latency == '1200ms' and OUT.latency != '200ms' and 'ms' in OUT.latency",
+        "OUT.version > 'v1.9.0' and OUT.name < 'zone'",
+        "OUT.time < '2026-01-09T10:00:00.000000002Z' and OUT.time > '2026-01-09T11:30:00+02:00'",
+    ],
+)
+def test_other_comparisons_of_printed_values_keep_their_meaning(expression):
+    printed = {"size": "1Gi", "signed": "+5", "latency": "1200ms", "version": "v1.37.1", "name": "web"}
+    assert evaluate_printed(expression, time="2026-01-09T10:00:00.000000001Z", **printed) is True
+
+
+def test_a_printed_quantity_is_not_ordered_against_another_unit():
+    assert "cannot order '90s'" in evaluate_printed("OUT.x > '90s'", x="2m")
+
+
+OFFSETS = st.integers(-14 * 60, 14 * 60).map(lambda minutes: timezone(timedelta(minutes=minutes)))
+
+
+@given(st.datetimes(timezones=OFFSETS), st.datetimes(timezones=OFFSETS))
+def test_printed_times_are_ordered_by_their_instants(first, second):
+    assert evaluate_printed("OUT.a < OUT.b", a=first.isoformat(), b=second.isoformat()) is (first < second)
