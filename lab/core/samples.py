@@ -9,7 +9,7 @@ type SampleValue = float | str | None
 
 
 class Bytes(int):
-    """A sampled amount of memory. Unlike a bare number, it can be passed to ``mib()`` or compared with ``'128Mi'``."""
+    """A measured number of bytes. Unlike a bare number, it can be passed to ``mib()`` or compared with ``'128Mi'``."""
 
     __slots__ = ()
 

@@ -1,5 +1,7 @@
 """Parse the cgroup files that an experiment names under ``files``, from the output of ``grep --recursive``.
 
+A line of that output is ``PATH:TEXT``, or only the path of an empty file.
+
 The formats are those of the kernel's Documentation/admin-guide/cgroup-v2.rst. A file's name decides its format, because
 its content cannot: ``max 5`` is a key with its value in ``pids.events``, and would be a quota in ``cpu.max``.
 """
@@ -11,12 +13,14 @@ from dataclasses import dataclass
 
 from lab.core.formatting import group_pairs
 from lab.core.partial_text import CompleteRecord
+from lab.core.samples import Bytes
 from lab.parsers.inside import Sourced
 from lab.parsers.raw_lines import RawLine
+from lab.rules.cgroups import counts_bytes
 
 CGROUPS = "/sys/fs/cgroup"
 # The content can have slashes and colons too, as in `dmem.max:drm/0000:03:00.0/vram0 max`.
-_LINE = re.compile(rf"{CGROUPS}(/.*?)/(\w+\.[\w.]+):(.*)")
+_LINE = re.compile(rf"{CGROUPS}(/.*?)/(\w+\.[\w.]+)(?::(.*))?")
 _NAME = re.compile(r"[A-Za-z_][\w.]*")
 _NUMBER = re.compile(r"-?[0-9]{1,20}(\.[0-9]+)?")
 _RECORDS = re.compile(r"cgroup\.(events|stat)|cpu\.stat|memory\.(stat|events|events\.local|swap\.events)")
@@ -44,7 +48,7 @@ class CgroupFile:
         """Return what claims read."""
         if isinstance(self.content, Sourced):
             return self.text
-        values = _drop_sources(self.content)
+        values = _view_keys(self.content, [self.name.replace(".", "_")])
         if _RECORDS.fullmatch(self.name):
             return values
         text = KeyedText(self.text)
@@ -52,10 +56,17 @@ class CgroupFile:
         return text
 
 
-def _drop_sources(content: Mapping[str, Content]) -> CompleteRecord:
-    return CompleteRecord(
-        {key: item.value if isinstance(item, Sourced) else _drop_sources(item) for key, item in content.items()}
-    )
+def _view_keys(content: Mapping[str, Content], names: Sequence[str]) -> CompleteRecord:
+    """Return the values without their sources. ``names`` lead to ``content``, as ``["io_stat", "8:0"]`` do."""
+    values = CompleteRecord()
+    for key, item in content.items():
+        if not isinstance(item, Sourced):
+            values[key] = _view_keys(item, [*names, key])
+        elif isinstance(item.value, int) and counts_bytes([*names, key]):
+            values[key] = Bytes(item.value)
+        else:
+            values[key] = item.value
+    return values
 
 
 def parse_cgroup_files(output: str, source: str) -> dict[str, dict[str, CgroupFile]]:
@@ -73,8 +84,10 @@ def parse_cgroup_files(output: str, source: str) -> dict[str, dict[str, CgroupFi
 
 def _parse_file(name: str, lines: Sequence[Sourced]) -> CgroupFile:
     """A file stays whole, as text, if its format is unknown or one of its lines does not have that format."""
+    source = lines[0].source
+    lines = [line for line in lines if line.value is not None]
     text = "\n".join(str(line.value) for line in lines)
-    content: Content = Sourced(text, lines[0].source)
+    content: Content = Sourced(text, source)
     for names, parse_line in _FORMATS.items():
         if names.fullmatch(name):
             with suppress(ValueError):

@@ -42,6 +42,8 @@ UNITS = {
 }
 """The files that the lab reads from every cgroup. ``node-scripts/pod_cgroups.py`` repeats their names."""
 _FILE_OF_BYTES = re.compile(r"(memory|hugetlb)_\w*(max|min|low|high|current|peak)|working_set")
+_KEYS_OF_BYTES = re.compile(r"hugetlb_\w+_numa_stat|dmem_(capacity|max|min|low|current)")
+"""The files in which every key counts bytes."""
 _MEMORY_STAT_BYTES = frozenset({
     "anon", "file", "kernel", "kernel_stack", "pagetables", "sec_pagetables", "percpu", "sock", "vmalloc", "shmem",
     "zswap", "zswapped", "file_mapped", "file_dirty", "file_writeback", "swapcached", "anon_thp", "file_thp",
@@ -191,4 +193,6 @@ def counts_bytes(names: Sequence[str]) -> bool:
             return key in _MEMORY_STAT_BYTES
         case ["io_stat", *_, key]:
             return key.endswith("bytes")
+        case [file, _]:
+            return _KEYS_OF_BYTES.fullmatch(file) is not None
     return False

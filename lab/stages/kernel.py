@@ -47,6 +47,14 @@ CONTAINER_DEFAULTS = POD_DEFAULTS | {"memory.swap.max": ("0", "max")}
 """
 INSIDE = snapshot.Extras(wait=lambda ctx: inside.wait_for_writes(ctx, POD_START_S), save=inside.save)
 """The functions that save what containers see from inside, such as Downward API variables and tmpfs volume sizes."""
+READ_FILES = """\
+grep --recursive . "$@" || [ $? = 1 ] || exit
+grep --recursive --files-without-match . "$@" || [ $? = 1 ]
+"""
+"""A shell script that prints each line of the files after its path, and then the paths of the empty files.
+
+An exit status of 1 means that grep has found no line, which is no error.
+"""
 
 pods = partial(Experiment.select_pods, stage="kernel")
 
@@ -65,7 +73,7 @@ def save_extra_files(ctx: StageContext, stage: str, save_as: str) -> None:
     """Save the cgroup files that the stage's ``files`` key in cases.toml names, for all pods and containers."""
     if files := list_extra_files(ctx.experiment, stage):
         names = (f"--include={name}" for name in files["files"].split())
-        argv = ("grep", "--recursive", ".", f"{CGROUPS}/kubepods.slice", *names)
+        argv = ("sh", "-c", READ_FILES, "sh", f"{CGROUPS}/kubepods.slice", *names)
         result = ctx.host.run(Command(argv=argv, repeatable=True))
         ctx.save(save_as, result.stdout)
 

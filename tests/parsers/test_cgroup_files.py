@@ -6,10 +6,13 @@ from hypothesis import strategies as st
 
 from lab.claims.expressions import evaluate_condition
 from lab.core.blame import Blame
-from lab.parsers.cgroup_files import parse_cgroup_files
+from lab.core.model import CommandError
+from lab.nodes.host import Command, LocalHost
+from lab.parsers.cgroup_files import CGROUPS, parse_cgroup_files
 from lab.parsers.inside import Sourced
 from lab.parsers.node import ObservedCgroup
 from lab.stages.common.values.pod_values import CGROUP_FILES
+from lab.stages.kernel import READ_FILES
 from tests.helpers.captures import cell_of
 
 POD = "/kubepods.slice/kubepods-besteffort.slice/kubepods-besteffort-pod1_2.slice"
@@ -31,6 +34,7 @@ FILES = {
     "memory.numa_stat": ["anon N0=4096 N1=0", "file N0=0 N1=8192"],
     "hugetlb.2MB.numa_stat": ["total=2097152 N0=2097152"],
     "hugetlb.2MB.events": ["max 2"],
+    "memory.stat": ["anon 3145728", "file 1048576", "pgfault 9"],
     "cgroup.procs": ["512", "77"],
     "cgroup.controllers": ["cpuset cpu io"],
     "cpuset.cpus.effective": ["2"],
@@ -96,6 +100,61 @@ def test_a_comparison_with_a_text_reads_the_whole_file(expression):
 def test_a_key_that_a_file_lacks_is_an_error_of_the_claim(expression, reason):
     result = evaluate(expression)
     assert (result.value, result.reason, result.blame) == (None, reason, Blame.PODS)
+
+
+@pytest.mark.parametrize(
+    "expression",
+    [
+        "mib(memory_stat.anon) == 3 and mib(memory_stat.anon + memory_stat.file) == 4",
+        "memory_stat.anon == 3145728 and memory_stat.anon > '2Mi'",
+        "mib(io_stat['98:0'].wbytes) == 1 / 128 and mib(memory_numa_stat.file.N1) == 1 / 128",
+        "mib(hugetlb_2MB_numa_stat.total) == 2 and mib(dmem_max['drm/0000:03:00.0/vram0']) == 1024",
+    ],
+)
+def test_mib_accepts_a_key_that_counts_bytes(expression):
+    result = evaluate(expression)
+    assert (result.value, result.reason) == (True, "")
+
+
+@pytest.mark.parametrize("key", ["memory_stat.pgfault", "cpu_stat.nr_periods", "hugetlb_2MB_events.max"])
+def test_mib_refuses_a_key_that_counts_something_else(key):
+    assert "mib() requires" in evaluate(f"mib({key}) > 0").reason
+
+
+def read_from_disk(folder, files, names):
+    """Return the view of a cgroup with these files, of which the stage reads those with ``names``."""
+    (folder / "pod").mkdir()
+    for name, text in files.items():
+        (folder / "pod" / name).write_text(text)
+    argv = ("sh", "-c", READ_FILES, "sh", str(folder), *(f"--include={name}" for name in names))
+    output = LocalHost().run(Command(argv=argv)).stdout.replace(str(folder), CGROUPS)
+    return CGROUP_FILES.build_view(ObservedCgroup(more=parse_cgroup_files(output, "files.txt").get("/pod", {})))
+
+
+@pytest.mark.parametrize(
+    ("names", "expression", "value"),
+    [
+        (["io.max"], "io_max == '' and len(io_max) == 0 and not io_max and '8:0' not in io_max", True),
+        (["io.max"], "io_max['8:0'].wbps > 0", None),
+        (["cpuset.cpus", "pids.max"], "cpuset_cpus == '' and pids_max == 'max'", True),
+        (["pids.max"], "pids_max == 'max'", True),
+        (["rdma.max"], "rdma_max == ''", None),
+        (["io.max", "rdma.max"], "rdma_max == ''", None),
+    ],
+)
+def test_an_empty_file_is_an_empty_text_and_an_absent_one_is_unknown(tmp_path, names, expression, value):
+    view = read_from_disk(tmp_path, {"io.max": "", "cpuset.cpus": "\n", "pids.max": "max\n"}, names)
+    assert evaluate_condition(expression, cell_of("v1.37.1"), view).value is value
+
+
+def test_a_folder_that_cannot_be_read_is_an_error(tmp_path):
+    with pytest.raises(CommandError, match="No such file"):
+        LocalHost().run(Command(argv=("sh", "-c", READ_FILES, "sh", str(tmp_path / "absent"))))
+
+
+def test_a_file_that_is_emptied_between_the_two_reads_keeps_its_lines():
+    output = f"{CGROUPS}{POD}/cgroup.procs:7\n{CGROUPS}{POD}/cgroup.procs\n"
+    assert parse_cgroup_files(output, "files.txt")[POD]["cgroup_procs"].text == "7"
 
 
 def test_a_counter_of_zero_is_neither_true_nor_false():
