@@ -282,7 +282,7 @@ def read_loads(cluster, stdin, request):
 @responds_to(r"kubectl (?:exec|patch) .*")
 @responds_to(r"(?:grep|uname) .*")
 @responds_to(r"systemctl restart containerd|journalctl --sync")
-@responds_to(r"sh -c .*(?:cgroup\.kill|drop_caches|nft -f|br_netfilter|systemctl stop lab-watch).*")
+@responds_to(r"sh -c .*(?:grep --recursive|cgroup\.kill|drop_caches|nft -f|br_netfilter|systemctl stop lab-watch).*")
 @responds_to(r"sh \S+/(?:k3s_start|k3s_busybox)\.sh.*")
 @responds_to(r"python3 (?:-B )?\S+/(?:pod_cgroups|pod_logs|pod_signal|oci_image)\.py.*")
 @responds_to(r"nft -f -|timeout 2 busybox nslookup .*")
