@@ -11,6 +11,7 @@ from lab.results.choice import format_attempt, get_choice_key
 from lab.results.contrast import get_software
 from lab.results.grid import ResultGrid
 from lab.results.reading import Reading
+from lab.results.stand_ins import find_written
 from lab.results.tables import StageTable
 from lab.stages.common.admissions.records import group_substitutions, read_admissions
 from lab.stages.common.values.notes import Note
@@ -123,9 +124,12 @@ def list_substitutions(analysis: Analysis) -> list[str]:
     stages: dict[str, set[str]] = {}
     stages_by_change: dict[str, dict[str, set[str]]] = {}
     for attempt in analysis.group.attempts:
+        workloads = find_written(attempt.shown, None).pods
         for name, pod in read_admissions(attempt.shown.raw()).items():
             stages.setdefault(name, set()).add(attempt.stage)
-            for text in pod.substitutions:
+            replicas = workloads[name].replicas if name in workloads else 1
+            omitted = [f"replicas: only one of {replicas} runs"] if replicas > 1 else []
+            for text in (*pod.substitutions, *omitted):
                 stages_by_change.setdefault(name, {}).setdefault(text, set()).add(attempt.stage)
     by_pod: dict[str, list[str]] = {}
     for name, all_stages in stages.items():

@@ -9,6 +9,7 @@ import pytest
 from matplotlib.image import imread
 
 from lab.claims import history
+from lab.claims.stand_ins.written import Written, WrittenPod
 from lab.experiment.loading import read_experiment
 from lab.report.analysis import build_analyses
 from lab.report.summary import markdown, pictures, remarks
@@ -116,6 +117,17 @@ def test_a_substitution_is_listed_once(readings, monkeypatch):
         "- Substituted in web: restart policy: Never (only in eviction)",
         "- Substituted in db: probes: removed",
     ]
+
+
+def test_a_single_replica_is_a_substitution(readings, monkeypatch):
+    pods = {"web": WrittenPod(namespace="lab", replicas=3), "db": WrittenPod(namespace="lab")}
+    admissions = dict.fromkeys(pods, SimpleNamespace(substitutions=[]))
+    monkeypatch.setattr(remarks, "read_admissions", lambda raw: admissions)
+    monkeypatch.setattr(remarks, "find_written", lambda attempt, experiment: Written(pods=pods))
+
+    lines = remarks.list_substitutions(analyse(readings["class"]))
+
+    assert lines == ["Substituted in web: replicas: only one of 3 runs"]
 
 
 def test_the_findings_of_further_experiments_stand_near_the_top(readings):
