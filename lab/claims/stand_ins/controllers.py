@@ -5,7 +5,17 @@ An entry is either the function that finds what the controller's absence decides
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 
-from lab.claims.stand_ins import budgets, mounts, namespaces, room, services, volume_claims, workloads
+from lab.claims.stand_ins import (
+    budgets,
+    mounts,
+    namespaces,
+    replica_usage,
+    room,
+    services,
+    shared_volumes,
+    volume_claims,
+    workloads,
+)
 from lab.claims.stand_ins.demands import Moment
 from lab.claims.stand_ins.written import Written
 from lab.experiment.substitution import values
@@ -38,6 +48,11 @@ def _list_device_users(written: Written, moments: Sequence[Moment]) -> Iterator[
             yield moment.doubt(_TAINTED_DEVICE, pods)
 
 
+def _list_replica_effects(written: Written, moments: Sequence[Moment]) -> Iterator[Addition]:
+    yield from room.list_additions(written, moments)
+    yield from replica_usage.list_additions(written, moments)
+
+
 _RUNS = "the lab runs it"
 _FOR_STORAGE = "it acts only on bound volumes, which a substitution removes or replaces, and declares that"
 _FOR_CERTIFICATES = "it serves clients of the certificates API, which no measured pod can be"
@@ -60,12 +75,12 @@ CONTROLLERS: Mapping[str, Rule | str] = {
     "ephemeral-volume-controller": volume_claims.list_additions,
     "garbage-collector-controller": "no pod of the lab has an owner, and a step deletes the pod itself",
     # Its minReplicas count as replicas. It adds more only for metrics, which need an add-on.
-    "horizontal-pod-autoscaler-controller": room.list_additions,
+    "horizontal-pod-autoscaler-controller": _list_replica_effects,
     "job-controller": workloads.list_additions,
     "kube-apiserver-serving-clustertrustbundle-publisher-controller": _FOR_CERTIFICATES,
     "legacy-serviceaccount-token-cleaner-controller": "it acts only on tokens that were not used for a year",
     "node-ipam-controller": "the lab gives its node a range of addresses itself",
-    "persistentvolume-attach-detach-controller": _FOR_STORAGE,
+    "persistentvolume-attach-detach-controller": shared_volumes.list_additions,
     "persistentvolume-binder-controller": mounts.list_additions,
     "persistentvolume-expander-controller": _FOR_STORAGE,
     "persistentvolume-protection-controller": _FOR_STORAGE,

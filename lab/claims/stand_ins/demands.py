@@ -1,5 +1,6 @@
 """Add up what pods take of a node or a quota, in the order of their arrival."""
 
+import re
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
@@ -12,7 +13,7 @@ from lab.experiment.schema import Patch, to_tuple
 from lab.experiment.substitution import values
 from lab.experiment.substitution.decisions import Decision
 from lab.experiment.substitution.edited import EditedPod
-from lab.manifest.workloads import get_mapping, list_mappings
+from lab.manifest.workloads import get_mapping, list_containers, list_mappings
 from lab.rules.defaults import parse_resource_list
 from lab.rules.usage import Usage
 from lab.stages.common.cluster_state import ClusterState, States
@@ -61,6 +62,16 @@ class Moment:
     def arrivals(self) -> Sequence[str]:
         """What the step applies or resizes."""
         return _list_arrivals(self.step)
+
+    def read_command(self) -> tuple[str, str]:
+        """Return the container of this step's ``exec``, and its command with the literal values of its variables."""
+        action = self.step["exec"]
+        containers = list_containers(self.state.pods[action["pod"]].spec, init_last=True)
+        container = next((item for item in containers if action.get("container") in (None, item.get("name"))), {})
+        variables = {item.get("name"): item["value"] for item in list_mappings(container, "env") if "value" in item}
+        command = " ".join(to_tuple(action["command"]))
+        expanded = re.sub(r"\$\{?(\w+)\}?", lambda match: str(variables.get(match[1], match[0])), command)
+        return str(container.get("name")), expanded
 
     def read_limits(self, quota: WrittenObject) -> Usage:
         """Return the limits of a quota, with the patches since it was applied."""

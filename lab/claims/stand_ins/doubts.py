@@ -142,13 +142,8 @@ def _list_decided(addition: Addition, source: Read, state: ClusterState | None) 
         return []
     pods = [pod for pod in addition.pods if source.may_be_of(pod)]
     if addition.needs_node and state:
-        return [pod for pod in pods if _has_reached_node(state.pods.get(pod, PodState()))]
+        return [pod for pod in pods if state.pods.get(pod, PodState()).is_on_node]
     return pods
-
-
-def _has_reached_node(pod: PodState) -> bool:
-    """The status of an evicted pod can look like that of a rejected one."""
-    return pod.is_on_node or pod.was_displaced
 
 
 def _depends_on(read: Read, container: str, decision: Decision, pod: EditedPod) -> bool:

@@ -50,7 +50,9 @@ def _plan_states(stage: Stage, experiment: Experiment, threshold: str) -> States
         # The API server will name a malformed field.
         with suppress(ParseError):
             pods[name] = _plan_pod(name, experiment, allocatable)
-    state = ClusterState(pods=pods, allocatable=allocatable if stage.name in WORKLOAD_STAGES else {})
+    state = ClusterState(
+        pods=pods, allocatable=allocatable if stage.name in WORKLOAD_STAGES else {}, cpus=experiment.node.cpus
+    )
     return dict(_follow_steps(experiment.step_tables, state)) if stage.name == "steps" else {"": state}
 
 

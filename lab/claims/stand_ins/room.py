@@ -50,7 +50,7 @@ def list_additions(written: Written, moments: Sequence[Moment]) -> Iterator[Addi
     """Yield what the missing replicas decide at each moment of a stage."""
     replicated = [name for name, pod in written.pods.items() if pod.replicas > 1]
     if replicated:
-        yield Addition(decision=_omit_replicas(replicated, written, frozenset({"step.len(pods)"})), pods=replicated)
+        yield Addition(decision=omit_replicas(replicated, written, frozenset({"step.len(pods)"})), pods=replicated)
     for moment in moments:
         for quota in written.quotas:
             if quota.exists_at(moment.name):
@@ -60,7 +60,8 @@ def list_additions(written: Written, moments: Sequence[Moment]) -> Iterator[Addi
             yield from _check_shortage(written, moment)
 
 
-def _omit_replicas(names: Sequence[str], written: Written, decided: frozenset[str]) -> Decision:
+def omit_replicas(names: Sequence[str], written: Written, decided: frozenset[str]) -> Decision:
+    """Declare that the missing replicas of these workloads decide some values."""
     counts = [f"{name}, not {written.pods[name].replicas}" for name in names]
     return Decision(
         values=decided,
@@ -106,7 +107,7 @@ def _demand_quota(pods: Sequence[_Pod], written: Written, quota: WrittenObject) 
 def _check_node(written: Written, moment: Moment) -> Iterator[Addition]:
     demands = _demand_node(_list_placed(moment), written, moment)
     if causes := [demand.name for demand in demands if demand.replicas > 1]:
-        yield moment.doubt(_omit_replicas(causes, written, _PLACEMENT), find_crowded(demands, _read_free(moment.state)))
+        yield moment.doubt(omit_replicas(causes, written, _PLACEMENT), find_crowded(demands, _read_free(moment.state)))
 
 
 def _check_shortage(written: Written, moment: Moment) -> Iterator[Addition]:
@@ -117,14 +118,14 @@ def _check_shortage(written: Written, moment: Moment) -> Iterator[Addition]:
     allocated = sum(pod.replicas * pod.allocated_mib for pod in running.values()) * MIB
     is_short = state.has_pressure or allocated > _read_allocatable(state).get("memory", allocated)
     if causes and is_short:
-        yield replace(moment.doubt(_omit_replicas(causes, written, _SHORTAGE_VALUES), running), evictions=1)
+        yield replace(moment.doubt(omit_replicas(causes, written, _SHORTAGE_VALUES), running), evictions=1)
 
 
 def _check_quota(written: Written, quota: WrittenObject, moment: Moment) -> Iterator[Addition]:
     hard = moment.read_limits(quota)
     demands = select_admitted(_demand_quota(_list_active(moment), written, quota), hard)
     if causes := [demand.name for demand in demands if demand.replicas > 1]:
-        decision = replace(_omit_replicas(causes, written, values.OF_POD), remedy=TRY_ALL_REPLICAS)
+        decision = replace(omit_replicas(causes, written, values.OF_POD), remedy=TRY_ALL_REPLICAS)
         yield from moment.doubt_admission(decision, find_crowded(demands, hard))
         # A cluster has no value at all of a pod whose first replica it refuses.
         yield moment.doubt(decision, find_crowded(demands, hard, only_first=True))

@@ -6,15 +6,21 @@ only the first replica. For example, ``wget http://shop`` fails here once that p
 
 import re
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 
 from lab.claims.stand_ins.demands import Moment
 from lab.claims.stand_ins.written import Written, WrittenService
 from lab.core.formatting import join_with_and
-from lab.experiment.schema import to_tuple
 from lab.experiment.substitution import values
-from lab.experiment.substitution.decisions import KEEP_A_CLUSTER, ONLY_YOUR_CLUSTER, USE_REAL_IMAGES, Decision
+from lab.experiment.substitution.decisions import (
+    KEEP_A_CLUSTER,
+    MISSING_HOSTS,
+    ONLY_YOUR_CLUSTER,
+    USE_REAL_IMAGES,
+    Decision,
+)
 from lab.experiment.substitution.real_rows import NO_SERVICES
-from lab.manifest.workloads import get_mapping, list_containers, list_mappings
+from lab.manifest.workloads import get_mapping
 from lab.parsers import host_names
 from lab.stages.common.pod_use import Addition
 
@@ -27,9 +33,11 @@ def list_additions(written: Written, moments: Sequence[Moment]) -> Iterator[Addi
         client = get_mapping(moment.step, "exec").get("pod")
         if client not in written.pods or client not in moment.state.pods:
             continue
-        container, command = _read_command(moment, client)
+        container, command = moment.read_command()
         text = f"{command}\n{moment.state.command_output}"
         has_failed = moment.state.pods[client].has_failed_command
+        for cause in () if has_failed else _list_hidden_failures(written, moment, client):
+            yield moment.doubt(replace(cause, values=values.PRINTED), [client])
         if has_failed and (host_names.API_SERVER.search(text) or host_names.API_VARIABLE.search(command)):
             yield moment.doubt(_NO_API, [client])
         for service in written.services or ():
@@ -57,21 +65,41 @@ def _includes_further_replicas(member: str) -> bool:
     return not member or bool(re.search(r"-(\$|[1-9]\d*$)", member))
 
 
-def _read_command(moment: Moment, client: str) -> tuple[str, str]:
-    """Return the container of an ``exec``, and its command with the values that the manifest gives to its variables."""
-    action = moment.step["exec"]
-    containers = list_containers(moment.state.pods[client].spec, init_last=True)
-    container = next((item for item in containers if action.get("container") in (None, item.get("name"))), {})
-    variables = {item.get("name"): str(item["value"]) for item in list_mappings(container, "env") if "value" in item}
-    command = " ".join(to_tuple(action["command"]))
-    expanded = re.sub(r"\$\{?(\w+)\}?", lambda match: variables.get(match[1], match[0]), command)
-    return str(container.get("name")), expanded
+def _list_hidden_failures(written: Written, moment: Moment, client: str) -> Iterator[Decision]:
+    """Yield what may have made a part of a successful command fail, as in ``wget http://shop; echo status=$?``."""
+    container, command = moment.read_command()
+    namespace = written.pods[client].namespace
+    if host_names.API_SERVER.search(command) or host_names.API_VARIABLE.search(command):
+        yield _NO_API
+    missing = moment.edited[client].effects.get("hosts") if client in moment.edited else None
+    for host in missing.names if missing and missing.reaches(container) else ():
+        if host_names.names_service(command, host, namespace, is_local=True):
+            yield MISSING_HOSTS
+    for service in written.services or ():
+        is_local = service.namespace == namespace
+        is_named = host_names.names_service(command, service.name, service.namespace, is_local=is_local)
+        decision = _describe_gap(service, written, moment, client) if service.exists_at(moment.name) else None
+        if is_named and decision and _may_have_failed(service, written, moment, client):
+            yield decision
+
+
+def _may_have_failed(service: WrittenService, written: Written, moment: Moment, client: str) -> bool:
+    """Return whether a Service does not run, or has lacked the only one of a workload's replicas during a step."""
+    involved = [moment.edited[name] for name in (client, *service.pods) if name in moment.edited]
+    if not service.is_served or any(NO_SERVICES.id in pod.effects for pod in involved):
+        return True
+    pods = [moment.state.pods.get(name) for name in _list_replicated(service, written, moment)]
+    return any(pod is None or pod.has_ended or pod.was_unready for pod in pods)
+
+
+def _list_replicated(service: WrittenService, written: Written, moment: Moment) -> list[str]:
+    started = [name for name in service.pods if name in moment.turns and name in written.pods]
+    return [name for name in started if written.pods[name].replicas > 1]
 
 
 def _describe_gap(service: WrittenService, written: Written, moment: Moment, client: str) -> Decision | None:
     """Return what a Service lacks at a moment, with the remedy, or None if it is as in a cluster."""
-    started = [name for name in service.pods if name in moment.turns and name in written.pods]
-    replicated = [name for name in started if written.pods[name].replicas > 1]
+    replicated = _list_replicated(service, written, moment)
     involved = [moment.edited[name] for name in (client, *service.pods) if name in moment.edited]
     action = f"does not run the Service {service.name} for {{pods}}"
     if any(NO_SERVICES.id in pod.effects for pod in involved):

@@ -63,6 +63,7 @@ _VALUES_BY_EVENT = {
 _USAGE_WORDS = frozenset({"current", "peak", "stat", "events", "pressure", "procs", "threads"})
 """The words in the names of the cgroup files that show what a program does, such as ``memory_current``."""
 _FILES_BY_SAMPLE = {"memory_max": "memory_max", "cpu_limit": "cpu_max"}
+_CPU_SAMPLES = ("cores", "throttled_share")
 _KILL_LISTS = ("killed", "killed_containers")
 _SHORTAGE = Read(owner="step", name="shortage")
 
@@ -105,7 +106,7 @@ def _rename(read: Read) -> Read:
     elif read.name == "events":
         value = _VALUES_BY_EVENT.get(str(read.item), read.value)
     elif read.is_of_pod and (file == "oom_score" or not _USAGE_WORDS.isdisjoint(file.split("_")[1:])):
-        value = "container.peak_mib"
+        value = "container.cpu_stat" if file.startswith("cpu_") else "container.peak_mib"
     else:
         return read
     owner, _, name = value.partition(".")
@@ -116,7 +117,7 @@ def _rename_samples(read: Read) -> Read:
     """A sampled limit is the setting in a cgroup file. Any other sample shows what a program does."""
     file = _FILES_BY_SAMPLE.get(str(read.item))
     if file is None:
-        return replace(read, owner="container", name="peak_mib", item=None)
+        return replace(read, owner="container", name="cores" if read.item in _CPU_SAMPLES else "peak_mib", item=None)
     return replace(read, name="pod", item=file) if read.owner == "pod" else replace(read, name=file, item=None)
 
 
@@ -148,28 +149,29 @@ def _trace_neighbours(read: Read, state: ClusterState | None) -> Iterator[Read]:
 
 def _trace_action(read: Read, step: JSON, state: ClusterState | None) -> Iterator[Read]:
     if read.value in values.COMMAND:
-        yield from _trace_command(step, state)
+        yield from _trace_command(read.name, step, state)
     elif read.value in values.ANSWER:
         yield read
     elif read.name == "duration_s":
-        yield from _trace_command(step, state)
+        yield from _trace_command("output", step, state)
         yield from _trace_waits(step)
     elif read.name == "hangs":
         yield Read(owner="pod", name="ready")
     elif read.name in ("available_mib", SAMPLES):
         yield _SHORTAGE
+        yield Read(owner="step", name="available_mib")
     elif read.name == "node":
         yield from (Read(owner="step", name=name) for name in PRESSURE_CONDITIONS if read.item in (None, name))
     else:
         yield read
 
 
-def _trace_command(step: JSON, state: ClusterState | None) -> Iterator[Read]:
+def _trace_command(result: str, step: JSON, state: ClusterState | None) -> Iterator[Read]:
     command = get_mapping(step, "exec")
     if name := command.get("pod"):
         containers = state.pods[name].spec.get("containers", ()) if state and name in state.pods else ()
         first = next((container.get("name") for container in containers), None)
-        yield Read(owner="step", name="output", pod=name, container=command.get("container") or first)
+        yield Read(owner="step", name=result, pod=name, container=command.get("container") or first)
 
 
 def _trace_waits(step: JSON) -> Iterator[Read]:

@@ -129,10 +129,13 @@ def _has_lost_restart(pod: EditedPod) -> bool:
     return pod.substituted.get("restartPolicy") == "Never" and not pod.state.exited.isdisjoint(pod.container_names)
 
 
-def _could_be_killed_again(pod: EditedPod) -> bool:
+def _would_run_again(pod: EditedPod) -> bool:
     """Return whether a cluster would have restarted a container before this step."""
-    has_exited = not pod.state.exited_earlier.isdisjoint(pod.container_names)
-    return has_exited and _has_lost_restart(pod) and not pod.state.is_stopping
+    return not pod.state.exited_earlier.isdisjoint(pod.container_names) and _has_lost_restart(pod)
+
+
+def _could_be_killed_again(pod: EditedPod) -> bool:
+    return _would_run_again(pod) and not pod.state.is_stopping
 
 
 def _has_lost_objects(pod: EditedPod) -> bool:
@@ -295,6 +298,7 @@ _NO_RESTART = Decision(
 RESTART_POLICY = (
     _NO_RESTART,
     replace(_NO_RESTART, values=frozenset({"step.killed", "step.killed_containers"}), applies=_could_be_killed_again),
+    replace(_NO_RESTART, values=USAGE, applies=_would_run_again),
 )
 PROBES_AND_HOOKS = (
     _remove("liveness probe", "livenessProbe", OUTCOME, ends_with_load=True),
@@ -403,6 +407,8 @@ NEW_VOLUMES = _replace_volumes("replaces the new volumes of {pods} with an empty
 STORAGE = (*_replace_volumes(_REPLACE_STORAGE), *_cause_failures(_REPLACE_STORAGE, ONLY_YOUR_CLUSTER))
 MISSING_OBJECTS = _affect_programs(_OMIT_OBJECTS, _ADD_OBJECTS)
 HOSTS = _cause_failures("cannot provide some hosts for {pods}", "add them to manifests/, each as a pod and a Service")
+MISSING_HOSTS = HOSTS[0]
+"""What they decide about an ``exec``."""
 NO_CLUSTER_DNS = (_cause_crashes("cannot provide Services or DNS for {pods} on this node", ONLY_YOUR_CLUSTER),)
 EARLY_EVICTION = (
     Decision(

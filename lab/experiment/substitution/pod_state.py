@@ -28,6 +28,8 @@ class PodState:
     """Whether each failed container has a probe that definitely failed, for example with status 404."""
     has_failed_command: bool = False
     """Whether the ``exec`` of this step has ended with an error, or has written one."""
+    was_unready: bool = False
+    """Whether it was not ready at any time during this step."""
     exited: frozenset[str] = frozenset()
     """The containers that have exited or were OOM-killed, although nobody had stopped the pod."""
     exited_earlier: frozenset[str] = frozenset()

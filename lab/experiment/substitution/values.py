@@ -19,9 +19,13 @@ PHASE = name_values("pod", "phase", "reason", "message", "events")
 READINESS = name_values("pod", "ready", "events") | {"container.ready", "step.became_ready"}
 STARTED = name_values("container", "started")
 LOGS = name_values("container", "log", "log_tail", "previous_log")
-COMMAND = name_values("step", "exit_code", "output", "error_output", "values")
+PRINTED = name_values("step", "values")
+COMMAND = PRINTED | name_values("step", "exit_code", "output", "error_output")
 """The result of an ``exec`` step."""
-USAGE = name_values("pod", "peak_mib") | name_values("container", "peak_mib", "throttled_periods")
+CPU_SAMPLES = name_values("container", "cores")
+CPU_COUNTERS = name_values("container", "cpu_stat")
+USAGE = CPU_SAMPLES | CPU_COUNTERS | {"pod.peak_mib"} | name_values("container", "peak_mib", "throttled_periods")
+AVAILABLE_MEMORY = name_values("step", "available_mib")
 OOM_KILLS = name_values("step", "killed", "killed_containers") | {"container.oom_kills", "stage.oom_kills"}
 ORDERS = name_values("stage", "orders", "rankings")
 EVICTIONS = name_values("step", "evicted", "ranked") | ORDERS

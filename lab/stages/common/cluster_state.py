@@ -11,6 +11,7 @@ from lab.experiment.substitution.pod_state import NODE_LABELS, PodState
 from lab.manifest.workloads import get_mapping
 from lab.parsers.pods import Container, ListedPod, parse_pod_list
 from lab.rules.expected import INIT, REGULAR_CONTAINER
+from lab.rules.messages import REJECTED
 from lab.rules.statuses import OOM_KILLED
 
 _STOPPED = ("Evicted", "Preempting", "Terminated")
@@ -26,6 +27,8 @@ class ClusterState:
     """The specs of all other pods that take room on the node, such as CoreDNS."""
     allocatable: Mapping[str, Any] = field(default_factory=dict)
     """The node's ``status.allocatable``; empty if the stage schedules no pod."""
+    cpus: int = 0
+    """The node's capacity. Busy pods can also use the CPUs that are not allocatable."""
     has_pressure: bool = False
     """Whether the node is short of memory, so that the usage of one pod can decide the fate of another."""
     is_refused: bool = False
@@ -70,15 +73,17 @@ def read_state(
             pods[listed.name] = pod
         elif pod.takes_node_room:
             other_specs.append(pod.spec)
-    allocatable = get_mapping(get_mapping(node, "status"), "allocatable")
-    return ClusterState(pods=pods, other_specs=other_specs, allocatable=allocatable)
+    status = get_mapping(node, "status")
+    cpus = int(get_mapping(status, "capacity").get("cpu", 0))
+    return ClusterState(pods=pods, other_specs=other_specs, allocatable=get_mapping(status, "allocatable"), cpus=cpus)
 
 
 def _read_pod(pod: ListedPod, node_labels: Mapping[str, str], failed_probes: Collection[tuple[str, str]]) -> PodState:
     status = pod.status
     is_deleted = "deletionTimestamp" in pod.item["metadata"]
     is_stopped = is_deleted or status.reason in _STOPPED
-    is_rejected = status.phase == "Failed" and not any(container.status.ids for container in pod.containers)
+    # The kubelet can also lose the IDs of an evicted pod's containers, and reject a running pod after a restart.
+    is_rejected = status.message.startswith(REJECTED) and not any(container.status.ids for container in pod.containers)
     containers = () if is_stopped else pod.containers
     failed = [(pod.uid, container.name) for container in containers if _has_failed(container)]
     return PodState(
@@ -89,6 +94,7 @@ def _read_pod(pod: ListedPod, node_labels: Mapping[str, str], failed_probes: Col
         has_ended=status.is_finished,
         has_failed=bool(failed),
         fails_only_probes=bool(failed) and all(container in failed_probes for container in failed),
+        was_unready=is_stopped or status.find("Ready").status != "True",
         exited=frozenset(container.name for container in containers if _has_exited(container)),
         is_stopping=is_deleted,
         may_linger=is_deleted,

@@ -83,6 +83,7 @@ def _continue(pod: PodState, before: PodState | None, *, is_recreated: bool) -> 
     return replace(
         pod,
         is_recreated=is_recreated,
+        is_on_node=pod.is_on_node or (before.is_on_node and before.phase != "Pending"),
         has_failed=pod.has_failed or (before.has_failed and pod.is_stopping),
         fails_only_probes=before.fails_only_probes if pod.is_stopping else pod.fails_only_probes,
         exited=pod.exited | before.exited,
@@ -133,6 +134,7 @@ def _add_step(pod: PodState, name: str, step: StepResult, has_pressure: bool) ->
         was_displaced=pod.was_displaced or (has_pressure and bool(kinds & {Kind.EVICTING, Kind.OOM_KILL})),
         is_failing=pod.is_failing or Kind.EVICTING in kinds,
         is_preempted=Kind.PREEMPTED in kinds,
+        was_unready=pod.was_unready or bool(kinds & {Kind.READY, Kind.UNREADY}),
         has_failed_command=command is not None and bool(command.exit_code or command.error_output),
     )
 

@@ -194,6 +194,7 @@ def test_every_declared_value_is_one_that_a_stage_measures():
             declared.update(decision.values)
     # These stand for several measured values.
     derived = {"pod.address", "pod.node_room", "pod.quota_room", "step.shortage", "container.len(oom_kills)"}
+    derived |= {"container.cores", "container.cpu_stat"}
     assert declared - measured == derived
 
 

@@ -139,3 +139,38 @@ def test_an_account_does_not_decide_a_definite_failure_of_a_probe(tmp_path, fail
     cases = format_steps('apply = "client"') + REAL
     reason = explain(tmp_path, "steps.a.pods.client.restarts > 0", build_api_client(), cases, pod_fields=failure)
     assert ("from the API server" in reason) != fails_only_probes
+
+
+STATUS = "steps.b.values.status == 0"
+
+
+@pytest.fixture
+def ask_values(tmp_path):
+    """The command succeeds, whatever it has found."""
+
+    def ask(command, *, claim=STATUS, was_unready=False, server=TWO_REPLICAS, client=(), node=REAL):
+        objects = [build_deployment("client", container=client), server, SERVICE]
+        cases = format_steps(START, format_exec("client", f"{command}; echo status=$?")) + node
+        return explain(tmp_path, claim, objects, cases, pod_fields={"was_unready": was_unready})
+
+    return ask
+
+
+@pytest.mark.parametrize(
+    ("command", "fields", "cause"),
+    [
+        ("wget http://shop/", {"was_unready": True}, "one pod of shop behind the Service shop"),
+        ("wget http://shop/", {"node": "", "server": build_deployment("shop")}, "does not run the Service shop"),
+        ("wget https://kubernetes.default/", {}, "from the API server"),
+        ("nc $DB_HOST 5432", {"client": {"env": [{"name": "DB_HOST", "value": "db"}]}}, "cannot provide some hosts"),
+    ],
+)
+def test_printed_values_get_the_doubts_of_a_failed_command(ask_values, command, fields, cause):
+    assert cause in ask_values(command, **fields)
+    assert ask_values(command, claim=EXIT_CODE, **fields) == ""
+    assert ask_values("ls /srv/shop", **fields) == ""
+
+
+def test_printed_values_keep_their_verdict_while_the_service_is_whole(ask_values):
+    assert ask_values("wget http://shop/") == ""
+    assert ask_values("wget http://shop/", was_unready=True, server=build_deployment("shop")) == ""
