@@ -6,7 +6,7 @@ from pathlib import Path, PurePosixPath
 from urllib.parse import quote
 
 from lab.claims.introduction import quote_introduction
-from lab.core.formatting import group_pairs, join_with_and
+from lab.core.formatting import count, group_pairs, join_with_and
 from lab.core.markdown import escape_literal
 from lab.report import article_claims as article
 from lab.report.analysis import Analysis
@@ -21,7 +21,7 @@ from lab.stages.common.values.settings import format_settings
 
 KUBELET_PREFIX = "kubelet/"
 """What the names of the user's kubelet settings start with in a stamp."""
-ONCE = "once on each version"
+ONCE = "1 attempt on each version"
 NOT_RECORDED = "# The other settings of the node were not recorded."
 
 
@@ -34,7 +34,7 @@ def lay_out_prediction(analysis: Analysis) -> Iterator[Block]:
 
 
 def lay_out_method(analysis: Analysis, level: int) -> Iterator[Block]:
-    """Yield how often each stage was measured, and with which settings. The tables of pods and steps have the rest."""
+    """Yield the number of stored attempts, and their settings. The tables of pods and steps have the rest."""
     tables = [analysis.group.tables[stage] for stage in analysis.measured_stages]
     yield Heading(level, "Method")
     yield Paragraph(" ".join([*_count_measurements(analysis), *_describe_threshold(analysis)]))
@@ -56,7 +56,7 @@ def _count_measurements(analysis: Analysis) -> Iterator[str]:
     repeated = [name for name in frequencies if analysis.stages[name].repeats]
     named = [name for name, frequency in frequencies.items() if name not in repeated or frequency != ONCE]
     for frequency, stages in group_pairs((frequencies[name], name) for name in named).items():
-        yield f"The lab ran {_name_stages(stages)} {frequency}."
+        yield f"For {_name_stages(stages)}, the lab stored {frequency}."
     if set(frequencies.values()) != {ONCE}:
         yield "Each claim has the worst verdict of the attempts that count."
     if repeated:
@@ -65,12 +65,12 @@ def _count_measurements(analysis: Analysis) -> Iterator[str]:
 
 
 def _describe_frequency(table: StageTable) -> str:
-    """Return, for example, ``3 times on each version`` or ``once on v1.36.5, and twice on v1.37.1``."""
+    """Return, for example, ``3 attempts on each version`` or ``1 attempt on v1.36.5, and 2 attempts on v1.37.1``."""
     by_count = group_pairs((len(result.members), name_exactly(result.cell)) for result in table.attempts)
     clauses = []
     for number, names in by_count.items():
-        times = {1: "once", 2: "twice"}.get(number, f"{number} times")
-        clauses.append(f"{times} on {join_names(names) if len(by_count) > 1 else 'each version'}")
+        versions = join_names(names) if len(by_count) > 1 else "each version"
+        clauses.append(f"{count(number, 'attempt')} on {versions}")
     return ", and ".join(clauses)
 
 

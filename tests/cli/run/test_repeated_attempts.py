@@ -147,7 +147,7 @@ def test_a_claim_that_is_true_in_every_second_run_stays_falsified(session):
     assert "❌ falsified in 1 of 3" in session.summary
     assert "❌ success (2 of 3) or failure (1 of 3)" in session.summary
     assert f"those of `{failed}`, the newest that falsified a claim, of 3 attempts" in session.summary
-    assert "The lab ran the stage `steps` 3 times on each version." in session.summary
+    assert "For the stage `steps`, the lab stored 3 attempts on each version." in session.summary
     assert read_junit("run.xml")["race"][0] == "system-out"
     element, text = read_junit("summary.xml")["race"]
     assert (element, "falsified in 1 of 3 attempts" in text, failed in text) == ("failure", True, True)
