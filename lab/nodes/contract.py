@@ -126,6 +126,8 @@ class Provider(ABC):
     """Whether nodes can run in parallel."""
     last_rental: Rental | None = None
     """What became of the last node that this process requested. None if nodes are free."""
+    last_deletion_s: float = 0.0
+    """The Unix time at which the run last deleted a rented node."""
 
     def __init__(
         self, cache: Path, artifacts: Path | None, options: NodeOptions, progress: Callable[[str], None]

@@ -66,12 +66,17 @@ class CellRun:
         return all(allows_confinement(stage, experiment) for stage in self.stages)
 
     def should_keep_node(self) -> bool:
-        """Return whether ``--keep`` asks that the node stays running. Of several rounds, only the last keeps one."""
-        if self.plan.keep == "never":
+        """Return whether ``--keep`` asks that the node stays running, which ends the rounds of its version.
+
+        ``--keep failed`` keeps the first node that fails, and ``--keep always`` that of the last round.
+        """
+        has_failed = bool(self.bug_report.errors)
+        if self.plan.keep != "always":
+            return self.plan.keep == "failed" and has_failed
+        is_installed = "install" in self._durations_s
+        if not has_received_signal() and needs_further_round(self.cell, self.plan, self.lab, is_installed=is_installed):
             return False
-        if not has_received_signal() and needs_further_round(self.cell, self.plan, self.lab):
-            return False
-        return bool(self.bug_report.errors) or (self.plan.keep == "always" and "install" in self._durations_s)
+        return has_failed or is_installed
 
     def log(self, text: str) -> None:
         """Print a permanent log line, prefixed with the Kubernetes version and feature gates under test."""

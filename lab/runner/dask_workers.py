@@ -7,23 +7,24 @@ import subprocess
 import sys
 import tarfile
 import tempfile
-from collections.abc import Sequence
+from collections.abc import Container, Sequence
 from pathlib import Path
 from typing import Any
 
 from filelock import FileLock
 
+from lab.claims.judge import CRASH
 from lab.core.files import write_atomically
 from lab.core.model import EXIT_BUG, EXIT_OK, JSON, Cell, CleanupError, NodeError, UsageError, combine_exit_codes
 from lab.core.presence import is_file
 from lab.experiment.model import Experiment
 from lab.results.importing import plan_import, store_offers
 from lab.results.reading import read_all
-from lab.results.store import Store
+from lab.results.store import Attempt, Store
 from lab.runner.failures import CellFailure, OnFailure
 from lab.runner.lab import Lab
 from lab.runner.plan import Plan
-from lab.runner.rounds import iter_rounds
+from lab.runner.rounds import run_rounds
 
 FAILURE_FILE = "_LAB_WORKER_FAILURE_FILE"
 """The name of an environment variable that holds a path. `lab run` writes the cause of a failure to that path.
@@ -51,16 +52,18 @@ def run_on_dask(address: str, plan: Plan, lab: Lab, on_failure: OnFailure) -> in
     except (OSError, ValueError) as error:
         raise NodeError(f"--dask {address}: cannot connect to the scheduler: {error}") from error
     with cluster as client:
-        for current in iter_rounds(plan, lab):
+
+        def run_round(current: Plan, report_failure: OnFailure) -> Container[Cell]:
             cells_by_task = {}
             for cell in current.cells:
                 args = current.list_arguments(cell)
                 task = client.submit(measure_on_worker, experiment, args, plan.run_id, pure=False, retries=1)
                 cells_by_task[task] = cell
             for task in as_completed(cells_by_task):  # type: ignore[no-untyped-call]
-                codes.append(_receive_results(task, cells_by_task[task], plan, lab, on_failure))
-            if CleanupError.exit_code in codes:
-                break
+                codes.append(_receive_results(task, cells_by_task[task], plan, lab, report_failure))
+            return current.cells if CleanupError.exit_code in codes else ()
+
+        run_rounds(plan, lab, run_round, on_failure)
     return combine_exit_codes(codes)
 
 
@@ -110,7 +113,11 @@ def _receive_results(task: Any, cell: Cell, plan: Plan, lab: Lab, on_failure: On
         lab.display.report_error(f"{cell.label}: {cause}")
         on_failure(CellFailure(cell=cell, cause=cause))
         return CleanupError.exit_code
-    return EXIT_OK
+    return NodeError.exit_code if any(map(_has_crash, received)) else EXIT_OK
+
+
+def _has_crash(attempt: Attempt) -> bool:
+    return f"raw/{CRASH}" in attempt.files
 
 
 def measure_on_worker(experiment: bytes, args: list[str], run_id: str) -> tuple[bytes, str]:
@@ -135,7 +142,11 @@ def measure_on_worker(experiment: bytes, args: list[str], run_id: str) -> tuple[
         env = os.environ | {FAILURE_FILE: str(failure_file)}
         result = subprocess.run(argv, env=env, capture_output=True, text=True, check=False)
         log_tail = result.stderr.strip()[-1000:]
-        if result.returncode in (NodeError.exit_code, EXIT_BUG) or not (folder / "results").exists():
+        has_failed = result.returncode in (NodeError.exit_code, EXIT_BUG)
+        # Dask repeats a task that raises an error, and the crash of a component would then go unmentioned.
+        if has_failed and any(map(_has_crash, Store(folder / "results").attempts())):
+            return _pack(folder / "results", "."), ""
+        if has_failed or not (folder / "results").exists():
             details = _read_json(failure_file)
             if details.get("is_build"):
                 write_atomically(failed_build, json.dumps({run_id: details}))
@@ -153,7 +164,12 @@ def tell_worker(failures: Sequence[CellFailure]) -> None:
     if not file or not failures:
         return
     first = failures[0]
-    details = {"cause": first.cause, "anonymous_cause": first.anonymous_cause, "is_build": first.is_build}
+    details = {
+        "cause": first.cause,
+        "anonymous_cause": first.anonymous_cause,
+        "is_build": first.is_build,
+        "is_installation": first.is_installation,
+    }
     write_atomically(Path(file), json.dumps(details))
 
 

@@ -22,6 +22,10 @@ class CellFailure:
     """Whether this error, such as a full disk, kept the run from starting any further node."""
     is_build: bool = False
     """Whether the error is a failed build of the disk image or the kernel from which local nodes boot."""
+    is_installation: bool = False
+    """Whether the error came before the first stage, while the node booted or Kubernetes was installed."""
+    empty_round: int | None = None
+    """If ``--reps`` repeats the steps and the error left a round without an attempt of them, that round's number."""
 
 
 OnFailure = Callable[[CellFailure], None]

@@ -28,7 +28,9 @@ KEPT_S = 8 * 3600.0
 HAND_OVER_S = 15.0
 
 
-def measure_cell(cell: Cell, plan: Plan, lab: Lab, on_kept: Callable[[str], None]) -> None:
+def measure_cell(
+    cell: Cell, plan: Plan, lab: Lab, on_kept: Callable[[str], None], on_installed: Callable[[], None] = lambda: None
+) -> None:
     """Boot a node, install the Kubernetes version of ``cell``, run the planned stages, and delete the node.
 
     If the node is kept instead, ``on_kept`` receives the instructions for reaching it. A failed stage is stored with
@@ -50,6 +52,7 @@ def measure_cell(cell: Cell, plan: Plan, lab: Lab, on_kept: Callable[[str], None
                 _import_images(node, run)
                 _start_program(run)
                 _check_node(node, run)
+                on_installed()
                 for stage in stages:
                     reading = store_attempt(stage, run)
                     lab.announce_result(reading)

@@ -14,7 +14,7 @@ STEPS = "steps"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Rounds:
+class RoundPlan:
     """How often a run measures the ``steps`` stage, as :mod:`lab.runner.rounds` describes."""
 
     wanted: int = 1
@@ -27,6 +27,8 @@ class Rounds:
     """With ``--missing``, how many stored attempts counted when the run began."""
     stages: tuple[str, ...] = (STEPS,)
     """The stages that a further round runs."""
+    failed_installations: frozenset[Cell] = frozenset()
+    """The versions whose node did not boot, or did not get its Kubernetes, in the previous round."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -42,12 +44,14 @@ class Plan:
     options: Options
     seed: int
     keep: str = "never"
-    rounds: Rounds = Rounds()
+    rounds: RoundPlan = RoundPlan()
     preset: str | None = None
     max_cost: float | None = None
     reused: frozenset[tuple[Cell, str]] = frozenset()
     """The measurements that the run skips because it reuses a stored result, as (cell, stage name) pairs."""
     parallel: int = 1
+    node_limit: int | None = None
+    """How many more nodes the cloud account may have, whether they measure or are kept; None for other providers."""
     cpu_sets: tuple[frozenset[int], ...] = ()
     kept_images: Mapping[str, Path] = field(default_factory=dict)
     """Extra container images for the user's own work after the run (``--keep``), as a map from name to archive.
@@ -65,6 +69,12 @@ class Plan:
             return 0
         counted = self.rounds.counted or {}
         return min(self.rounds.wanted - counted.get(cell, 0), self.rounds.limit)
+
+    def count_parallel(self, kept: int) -> int:
+        """Return how many nodes may measure at a time beside those that the run has kept, and at least one."""
+        if self.node_limit is None:
+            return self.parallel
+        return max(1, min(self.parallel, self.node_limit - kept))
 
     def build_round(self, number: int, cells: Iterable[Cell]) -> Plan:
         """Return the plan of a further round on these versions."""

@@ -3,10 +3,10 @@
 `lab run`, `lab try` and `lab bisect` all use this module.
 """
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Container, Sequence
 from dataclasses import replace
 
-from lab.core.model import EXIT_OK, CleanupError, ProviderRefusal, combine_exit_codes
+from lab.core.model import EXIT_OK, Cell, CleanupError, ProviderRefusal, combine_exit_codes
 from lab.core.signals import interrupt_on_signal
 from lab.results.reading import Reading, read_all
 from lab.results.store import Attempt
@@ -17,7 +17,7 @@ from lab.runner.lab import Lab
 from lab.runner.plan import Plan
 from lab.runner.prebuild import build_missing
 from lab.runner.processes import CellExit, run_in_parallel
-from lab.runner.rounds import iter_rounds
+from lab.runner.rounds import run_rounds
 from lab.runner.schedule import split_into_batches
 from lab.runner.validation import prepare_images
 from lab.stages.common.other_work.quiet import WaitBudget
@@ -63,25 +63,32 @@ def run_batches(plan: Plan, lab: Lab, on_kept: Callable[[str], None], on_failure
     prepare_images(plan, lab)
     lab = replace(lab, wait_budget=WaitBudget(is_shared=lab.provider.is_local))
     exits: list[CellExit] = []
+
+    def list_kept() -> list[Cell]:
+        return [cell for result in exits for cell in result.kept]
+
+    def run_round(current: Plan, report_failure: OnFailure) -> Container[Cell]:
+        remaining_s = estimate_duration(current, lab)
+        batches = split_into_batches(current, lab)
+        for batch in batches:
+            stage_names = ", ".join(stage.name for stage in batch.stages)
+            # The plan has named the stages of a single batch.
+            lab.display.update("run", stage_names, remaining_s, is_announced=len(batches) == 1)
+            remaining_s -= estimate_batch(batch, lab)
+            exits.extend(run_in_parallel(batch, lab, on_kept, report_failure, kept_before=len(list_kept())))
+            if any(result.refusal for result in exits):
+                return current.cells
+        if any(result.code == CleanupError.exit_code for result in exits):
+            return current.cells
+        return list_kept()
+
     with lab.display.live(fork=lab.provider.is_local):
         with_addons = lab.needs_addons(plan)
         build_missing(plan.cells, lab.kubernetes, lab.provider, lab.log, lab.display, with_addons=with_addons)
         if lab.experiment.program:
             # Built here, so that a compile error is reported once and not by every cell.
             lab.kubernetes.prepare_program(lab.experiment.program)
-        for current in iter_rounds(plan, lab):
-            remaining_s = estimate_duration(current, lab)
-            batches = split_into_batches(current, lab)
-            for batch in batches:
-                stage_names = ", ".join(stage.name for stage in batch.stages)
-                # The plan has named the stages of a single batch.
-                lab.display.update("run", stage_names, remaining_s, is_announced=len(batches) == 1)
-                remaining_s -= estimate_batch(batch, lab)
-                exits += run_in_parallel(batch, lab, on_kept, on_failure)
-                if any(result.refusal for result in exits):
-                    break
-            if any(result.refusal or result.code == CleanupError.exit_code for result in exits):
-                break
+        run_rounds(plan, lab, run_round, on_failure)
     return _combine_exits(exits, lab)
 
 

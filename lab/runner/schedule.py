@@ -107,7 +107,7 @@ def set_parallel(plan: Plan, lab: Lab, requested: int | None, used_mib: int | No
         limit = available or 1
     if requested and limit < wanted:
         lab.log(f"--parallel {requested} is reduced to {limit} to stay within the account's limit")
-    return replace(plan, parallel=min(wanted, limit))
+    return replace(plan, parallel=min(wanted, limit), node_limit=limit)
 
 
 def count_parallel_nodes(memory_mib: int, vcpus: int) -> int:

@@ -14,6 +14,7 @@ import pytest
 from filelock import FileLock, Timeout
 
 from lab.claims.history import ClaimFile
+from lab.claims.judge import CRASH
 from lab.core.model import EXIT_LEFT_BEHIND, EXIT_NODE, EXIT_OK, Cell, Environment, Gate, NodeError, Stamp
 from lab.results.importing import plan_import, store_offers
 from lab.results.store import Store
@@ -110,6 +111,22 @@ def test_a_worker_runs_one_local_node_at_a_time_and_leaves_nothing(worker, tmp_p
 def test_a_failed_node_fails_the_task_of_a_worker(worker):
     with pytest.raises(NodeError, match="status 5: the last lines"):
         worker(lambda argv: EXIT_NODE)
+
+
+def test_a_worker_returns_an_attempt_in_which_a_component_crashed(worker, tmp_path):
+    def run(argv):
+        attempt = Store(Path(argv[argv.index("--results") + 1])).begin(
+            cell=CELL, stage="steps", stamp=Stamp(inputs={}), environment=Environment(), run_id="there",
+            quick=False, exclusions=(), extra={}, claim_digests=[],
+        )  # fmt: skip
+        attempt.save(CRASH, "{}")
+        attempt.seal()
+        return EXIT_NODE
+
+    results, _ = worker(run)
+
+    dask_workers._unpack(results, tmp_path / "received")
+    assert [list(attempt.raw()) for attempt in Store(tmp_path / "received").attempts()] == [[CRASH]]
 
 
 def receive_error(error):

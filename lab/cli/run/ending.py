@@ -17,7 +17,7 @@ from lab.results.tables import group_attempts
 from lab.runner.failures import CellFailure
 from lab.runner.lab import Lab
 from lab.runner.plan import Plan
-from lab.runner.rounds import describe_count, lacks_rounds, require_rounds
+from lab.runner.rounds import describe_count, describe_empty_rounds, lacks_rounds, require_rounds
 from lab.runner.schedule import assess_plan, list_reusable
 
 CONTINUE = "continue the run."
@@ -57,7 +57,8 @@ class RunEnding:
     def describe_failed_cells(self, shown_cause: str = "") -> list[str]:
         """Return an entry for each error that ended cells, unless the ending has it already.
 
-        That is so for ``shown_cause``, and for an error that a stage has stored as its own problem.
+        That is so for ``shown_cause``, and for an error that a stage has stored as its own problem. The last
+        entries name the rounds that stored nothing.
         """
         stored = {(reading.cell, reading.problem) for reading in self.readings}
         failures = [
@@ -72,7 +73,7 @@ class RunEnding:
             cause = causes.pop() if len(causes) == 1 else anonymous_cause
             labels = dict.fromkeys(failure.cell.label for failure in equal)
             lines.append(f"The run failed on {', '.join(labels)}: {cause}")
-        return lines
+        return lines + describe_empty_rounds(self._list_failures())
 
     def _list_failures(self) -> list[CellFailure]:
         """Return the failures in the order of the plan. One that stopped the run also cost the cells that waited."""

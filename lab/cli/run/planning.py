@@ -24,7 +24,7 @@ lazy from lab.results.standing import Standing
 lazy from lab.runner.cells import apply_path, make_cells
 lazy from lab.runner.estimate import Estimate
 lazy from lab.runner.lab import Lab
-lazy from lab.runner.plan import STEPS, Plan, Rounds, new_run_id
+lazy from lab.runner.plan import STEPS, Plan, RoundPlan, new_run_id
 lazy from lab.runner.rounds import describe_count, lacks_rounds
 lazy from lab.runner.schedule import do_workers_need_eviction, set_parallel
 lazy from lab.runner.validation import check_provider, choose_distro
@@ -131,10 +131,10 @@ def _build_plan(cells: tuple[Cell, ...], stage_names: list[str], flags: Flags, p
     return set_parallel(plan, lab, flags.parallel)
 
 
-def _plan_rounds(flags: Flags, lab: Lab) -> Rounds:
+def _plan_rounds(flags: Flags, lab: Lab) -> RoundPlan:
     if flags.quick or not flags.reps:
-        return Rounds()
-    rounds = Rounds(wanted=flags.reps, limit=1 if flags.counted_elsewhere else flags.reps)
+        return RoundPlan()
+    rounds = RoundPlan(wanted=flags.reps, limit=1 if flags.counted_elsewhere else flags.reps)
     if flags.dask and do_workers_need_eviction(lab):
         return replace(rounds, stages=(STEPS, *EVICTION_STAGES))
     return rounds

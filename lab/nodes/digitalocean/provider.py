@@ -47,7 +47,16 @@ from lab.nodes.preflight import Check
 from lab.nodes.remote.host import RemoteHost
 from lab.nodes.ssh import UPLOAD_S, KeyPair, SshHost, known_address
 lazy from lab.nodes.digitalocean.api import ApiError, Client
-lazy from lab.nodes.digitalocean.resources import DROPLET, FIREWALL, KEY, RESOURCE_KINDS, TAG, Resources, iter_resources
+lazy from lab.nodes.digitalocean.resources import (
+    DROPLET,
+    FIREWALL,
+    KEY,
+    LAG_S,
+    RESOURCE_KINDS,
+    TAG,
+    Resources,
+    iter_resources,
+)
 
 TOKENS = ("DIGITALOCEAN_TOKEN", "DIGITALOCEAN_ACCESS_TOKEN")
 PREFLIGHT_S = 5.0
@@ -209,6 +218,10 @@ class DropletProvider(folders.FolderProvider):
             account = None
         return count, account
 
+    def _has_just_deleted(self) -> bool:
+        """Report whether the account's count of droplets may still include one that this run has deleted."""
+        return time.time() - self.last_deletion_s < LAG_S
+
     def _check_account(self) -> str:
         """Describe the account's droplet usage. Raise UsageError if it cannot create another droplet."""
         count, account = self._read_account()
@@ -216,7 +229,7 @@ class DropletProvider(folders.FolderProvider):
             return f"{count} droplets (the limit is unknown without the account:read scope)"
         if account["status"] == "locked":
             raise UsageError(f"the DigitalOcean account is locked: {account.get('status_message')}")
-        if count >= account["droplet_limit"]:
+        if count >= account["droplet_limit"] and not self._has_just_deleted():
             raise UsageError(
                 f"the DigitalOcean account has reached its droplet limit ({count} of {account['droplet_limit']}): "
                 "delete a droplet (`lab gc` deletes the lab's leftovers), or request a higher limit"
@@ -296,6 +309,7 @@ class DropletProvider(folders.FolderProvider):
         try:
             return resources.create(
                 DROPLET,
+                follows_deletion=self._has_just_deleted(),
                 region=self._options.region,
                 size=slug,
                 image=self._options.image,

@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from lab.core.files import write_atomically
-from lab.core.model import JSON, CleanupError, NodeError, ProviderRefusal
+from lab.core.model import JSON, CleanupError, NodeError, ProviderRefusal, WaitTimeout
 from lab.core.presence import exists
 from lab.nodes.digitalocean.api import ApiError, Client
 from lab.nodes.host import Deadline, wait_until
@@ -39,6 +39,7 @@ class ResourceKind:
 
 # An unknown key can also be reported as an invalid name (digitalocean/doctl#257). The lab's names are valid.
 UNKNOWN_KEY = ("invalid key identifiers", "valid hostname characters")
+LIMIT_REACHED = "droplet limit"
 DROPLET = ResourceKind(path="droplets", entry="droplet", entries="droplets", title="droplet", lag_messages=UNKNOWN_KEY)
 FIREWALL = ResourceKind(
     path="firewalls", entry="firewall", entries="firewalls", title="firewall", lag_messages=("tag",)
@@ -115,8 +116,14 @@ class Resources:
             if not error.is_client_error:
                 raise
 
-    def create(self, kind: ResourceKind, **settings: Any) -> str | int:
-        """Create a resource and return its ID. Each request is recorded before it is sent."""
+    def create(self, kind: ResourceKind, *, follows_deletion: bool = False, **settings: Any) -> str | int:
+        """Create a resource and return its ID. Each request is recorded before it is sent.
+
+        With ``follows_deletion``, a refusal for the droplet limit is retried. The account's count may still include a
+        droplet that was just deleted, although that has not been observed.
+        """
+        transient_messages = (*kind.lag_messages, LIMIT_REACHED) if follows_deletion else kind.lag_messages
+        rejections: list[ApiError] = []
 
         def send() -> JSON:
             try:
@@ -134,14 +141,20 @@ class Resources:
                     raise
                 # The cleanup looks for a rejected resource once, and does not wait for it.
                 self._record(kind, CreationRequest())
-                names_lag = any(part in str(error).lower() for part in kind.lag_messages)
+                names_lag = any(part in str(error).lower() for part in transient_messages)
                 if error.status == HTTPStatus.UNPROCESSABLE_ENTITY and names_lag:
+                    rejections.append(error)
                     return None, str(error)
                 raise _build_refusal(error, f"{kind.entry}:create") from error
             return _get_id(resource), ""
 
         description = f"DigitalOcean to recognize the new resources that the {kind.title} uses"
-        resource_id = wait_until(description, probe, Deadline.after(API_RETRY_S), interval_s=POLL_S)
+        try:
+            resource_id = wait_until(description, probe, Deadline.after(API_RETRY_S), interval_s=POLL_S)
+        except WaitTimeout as timeout:
+            if rejections and LIMIT_REACHED in str(rejections[-1]).lower():
+                raise _build_refusal(rejections[-1], f"{kind.entry}:create") from timeout
+            raise
         self._record(kind, CreationRequest(resource_id, time.time()))
         return resource_id
 

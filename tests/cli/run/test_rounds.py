@@ -28,14 +28,16 @@ from lab.core.model import (
     EXIT_OK,
     EXIT_USAGE,
     CleanupError,
+    ComponentCrash,
     NodeError,
     NodeFault,
     Stamp,
 )
 from lab.nodes import load_provider
+from lab.nodes.digitalocean import resources
 from lab.report.reruns import ROUNDS, plan_reruns
 from lab.results.store import Store
-from lab.runner import attempt, dask_workers, keeping, monitor
+from lab.runner import attempt, dask_workers, keeping, lifecycle, monitor
 from tests.cli.replayed_clone import SIGNAL_WAIT_S, Clone
 from tests.e2e.replayed_droplets import find_reference
 from tests.helpers.blank_pictures import skip_drawing
@@ -60,6 +62,7 @@ falsify: steps.race.values.won == 0
 ```
 """
 CAPTURE = read_raw("tests/data/captures/timeline")
+PANIC = "panic: assignment to entry in nil map\ngoroutine 212 [running]:"
 NEW = ["--versions", "v1.37.1"]
 BOTH = ["--versions", "v1.34.12,v1.37.1"]
 
@@ -87,6 +90,8 @@ class Race:
         if outcome == "node fails":
             raise NodeFault("the node no longer answers")
         ctx.save("plan.json", json.dumps({"steps": ctx.experiment.step_tables}))
+        if outcome == "crash":
+            raise ComponentCrash(f"kubelet exited: {PANIC}", "kubelet", PANIC)
         for name, text in CAPTURE.items():
             if name.startswith("1-") and name != "1-answer.json":
                 ctx.save(name, text)
@@ -236,9 +241,16 @@ def test_a_failed_node_costs_one_round_and_its_logs_are_kept(race, node, tmp_pat
     code, output = race.lab("run", *NEW, "--reps", "4")
 
     assert (code, node.count_nodes(), len(race.list_attempts())) == (EXIT_NODE, 4, 2)
+    assert "On v1.37.1, rounds 2 and 3 stored no attempt of steps." in output
+    assert "the lab stored 2 attempts on each version" in Path("results/summary.md").read_text()
     assert len(list(tmp_path.glob("cache/logs/*/*/error.txt"))) == 2
     assert race.lab(*find_command(output))[0] == EXIT_OK
     assert len(race.list_attempts()) == 4
+
+
+def test_a_failed_round_that_stored_an_attempt_is_not_called_empty(race, node):
+    race.outcomes = ["crash", "node fails"]
+    assert "On v1.37.1, round 2 stored no attempt of steps." in race.lab("run", *NEW, "--reps", "3")[1]
 
 
 def test_no_round_follows_a_node_that_does_not_start_or_is_left_behind(race, node):
@@ -248,6 +260,96 @@ def test_no_round_follows_a_node_that_does_not_start_or_is_left_behind(race, nod
     node.fails = None
     node.fails_on_removal = CleanupError("it is still there")
     assert (race.lab("run", *NEW, "--reps", "3")[0], node.count_nodes()) == (EXIT_LEFT_BEHIND, 2)
+
+
+def fail_installations(monkeypatch, log, *numbers):
+    """Let the installations with these numbers fail. The file ``log`` counts them across processes."""
+    install = lifecycle._install_kubernetes
+
+    def install_or_fail(node, run):
+        with log.open("a") as file:
+            file.write("x")
+        if len(log.read_text()) in numbers:
+            raise NodeError("the kubelet did not become ready")
+        install(node, run)
+
+    monkeypatch.setattr(lifecycle, "_install_kubernetes", install_or_fail)
+
+
+@pytest.mark.parametrize(("failing", "nodes"), [((2, 3, 4, 5), 3), ((2, 4), 5)])
+def test_two_failed_installations_in_a_row_end_the_rounds(race, node, monkeypatch, tmp_path, failing, nodes):
+    fail_installations(monkeypatch, tmp_path / "installed", *failing)
+
+    code, output = race.lab("run", *NEW, "--reps", "5")
+
+    assert (code, node.count_nodes()) == (EXIT_NODE, nodes)
+    assert ("two installations in a row have failed" in output) == (nodes == 3)
+
+
+def test_keep_always_keeps_the_droplet_whose_installation_ends_the_rounds(race, account, monkeypatch, tmp_path):
+    fail_installations(monkeypatch, tmp_path / "installed", 2, 3)
+    race.lab("run", *NEW, "--reps", "5", "--keep", "always")
+    assert (count_created(account), len(account.resources["droplets"])) == (3, 1)
+
+
+@pytest.mark.parametrize("failure", ["node fails", "does not count"])
+def test_keep_failed_keeps_the_first_droplet_that_fails_and_ends_its_rounds(race, account, monkeypatch, failure):
+    monkeypatch.setattr(keeping, "hand_over", lambda *_, **__: "")
+    race.outcomes = ["won", failure]
+
+    race.lab("run", *BOTH, "--reps", "3", "--keep", "failed")
+
+    [kept] = account.resources["droplets"].values()
+    assert "1-37-1" in kept["name"]
+    assert count_created(account) == 3 + 2
+
+
+def test_later_droplets_leave_room_for_a_kept_one(race, account, monkeypatch):
+    monkeypatch.setattr(keeping, "hand_over", lambda *_, **__: "")
+    account.limit = 2
+    race.outcomes = ["node fails"]
+
+    race.lab("run", *BOTH, "--gate-leg", "1.34:InPlacePodVerticalScaling=true", "--reps", "2", "--keep", "failed")
+
+    assert count_created(account) == 1 + 2 * 2, "the account refused no request"
+    assert len(race.list_attempts()) == 2 * 2
+
+
+def refuse_droplets(account, monkeypatch, *numbers):
+    """Let the account refuse the requests for a droplet with these numbers, as if it had reached its limit."""
+    find_objection = account._find_objection
+
+    def object_to_some(path, body):
+        if path == "droplets" and count_created(account) in numbers:
+            return "creating this/these droplet(s) will exceed your droplet limit"
+        return find_objection(path, body)
+
+    monkeypatch.setattr(account, "_find_objection", object_to_some)
+    monkeypatch.setattr(resources, "POLL_S", 0.01)
+
+
+def test_the_droplet_limit_is_retried_after_a_deletion(race, account, monkeypatch):
+    refuse_droplets(account, monkeypatch, 2, 3)
+    code, _ = race.lab("run", *NEW, "--reps", "2")
+    assert (code, count_created(account), len(race.list_attempts())) == (EXIT_OK, 4, 2)
+
+
+def test_the_droplet_limit_is_not_retried_without_a_deletion(race, account, monkeypatch):
+    refuse_droplets(account, monkeypatch, 1)
+    code, _ = race.lab("run", *NEW, "--reps", "2")
+    assert (code, count_created(account)) == (EXIT_NODE, 1)
+
+
+def test_a_lasting_droplet_limit_still_stops_the_run(race, account, monkeypatch):
+    refuse_droplets(account, monkeypatch, *range(2, 1000))
+    monkeypatch.setattr(resources, "API_RETRY_S", 0.1)
+
+    code, output = race.lab("run", *NEW, "--reps", "4")
+
+    assert (code, len(race.list_attempts())) == (EXIT_NODE, 1)
+    assert "will exceed your droplet limit" in output
+    assert "round 3 of 4" not in output
+    assert not any(account.resources.values())
 
 
 def test_ctrl_c_costs_one_droplet_and_the_printed_command_continues(race, account):
