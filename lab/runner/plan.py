@@ -68,7 +68,9 @@ class Plan:
         if all(stage.name != STEPS for stage in self.select_stages(cell)):
             return 0
         counted = self.rounds.counted or {}
-        return min(self.rounds.wanted - counted.get(cell, 0), self.rounds.limit)
+        # An unconfirmed verdict needs an attempt although enough of them count.
+        lacking = max(1, self.rounds.wanted - counted.get(cell, 0))
+        return min(lacking, self.rounds.limit)
 
     def count_parallel(self, kept: int) -> int:
         """Return how many nodes may measure at a time beside those that the run has kept, and at least one."""

@@ -9,6 +9,7 @@ import pytest
 from lab.nodes.local.load import sum_cpu_times
 from lab.runner import cores, schedule
 from lab.runner.estimate import estimate_duration
+from lab.runner.plan import RoundPlan
 from lab.stages import by_name
 from tests.helpers.captures import cell_of
 from tests.runner.fakes import NEW, OLD, lab, notes, plan, replaying, run  # noqa: F401
@@ -86,3 +87,9 @@ def test_estimates_use_only_the_records_of_this_machine(lab, monkeypatch):
 
     monkeypatch.setattr("platform.node", lambda: "another-machine")
     assert estimate_duration(planned, lab) == default
+
+
+@pytest.mark.parametrize(("counted", "rounds"), [(1, 2), (3, 1), (5, 1)])
+def test_steps_that_are_not_reused_get_at_least_one_round(counted, rounds):
+    planned = plan(by_name["steps"], rounds=RoundPlan(wanted=3, limit=3, counted={NEW: counted}))
+    assert planned.count_rounds(NEW) == rounds

@@ -30,7 +30,7 @@ def test_the_answer_precedes_the_prediction_and_the_method(tmp_path):
     assert summary.index("| What happens") < summary.index("## Prediction") < summary.index("## Method")
     assert 'evictionSoft = { "memory.available" = "2Gi" }' in summary
     assert '| press: available = "1000Mi" | node MemoryPressure |' in summary
-    assert "once on each version" in summary
+    assert "stored 1 attempt on each version" in summary
 
 
 def test_an_attempt_keeps_its_loads_after_an_edit(tmp_path):
