@@ -106,14 +106,14 @@ def _describe_left_out(result: Pool) -> Iterator[str]:
             yield f"the failure of `{result.stage}` in {attempts}, because {cause.value}"
 
 
-def describe_shown(results: Sequence[Pool], locate: Locate = locate_in_results) -> list[str]:
+def describe_shown(results: Sequence[Pool], locate: Locate = locate_in_results, subject: str = "values") -> list[str]:
     """Say for each version with several attempts which one has the values that a stage's tables and charts show."""
     repeated = [result for result in results if len(result.members) > 1]
     by_choice = group_pairs(
         ((result.stage, _explain_choice(result)), f"`{locate(result.shown)}`") for result in repeated
     )
     return [
-        f"The values of `{stage}` are those of {join_with_and(folders)}, {'each ' if folders[1:] else ''}{choice}."
+        f"The {subject} of `{stage}` are those of {join_with_and(folders)}, {'each ' if folders[1:] else ''}{choice}."
         for (stage, choice), folders in by_choice.items()
     ]
 

@@ -187,10 +187,11 @@ def _collect_effects(cell: Cell, analyses: Sequence[Analysis]) -> dict[str, Effe
         shown = {claim.effect.label: claim.effect.show for claim in analysis.claims if claim.effect}
         for row in analysis.effects([cell]):
             # The effect is that of the attempt whose values are compared.
-            text, good = read_effect(row.claim, pool([analysis.index_attempts(row.stage)[cell.name].shown]))
+            effect = read_effect(row.claim, pool([analysis.index_attempts(row.stage)[cell.name].shown]))
             times = frozenset(name for name in _list_names(shown[row.label]) if name.endswith(SECONDS))
             reads_samples = SAMPLES in _list_names(shown[row.label])
-            effects[row.label] = EffectValue(text, good, row.stage, analysis.group.is_reference, times, reads_samples)
+            is_reference = analysis.group.is_reference
+            effects[row.label] = EffectValue(effect.text, effect.is_good, row.stage, is_reference, times, reads_samples)
     return effects
 
 

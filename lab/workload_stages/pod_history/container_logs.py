@@ -137,6 +137,12 @@ def _read_partial_value(line: str, unknown: UnknownPart) -> str | UnknownPart:
     return build_text(line.partition("=")[2].strip(), parts)
 
 
+def is_named_number(line: str) -> bool:
+    """Return whether a line is like ``latency_ms=12.5``."""
+    match = _ASSIGNMENT.match(line)
+    return bool(match and _NUMBER.fullmatch(match[2].strip()))
+
+
 def _parse_value(text: str) -> float | str:
     if match := _NUMBER.fullmatch(text):
         fraction, exponent = match.groups()

@@ -115,7 +115,7 @@ def _iter_events(results: StepResults, labels: Labels) -> Iterator[Entry]:
     rows: dict[tuple[str, str, str], list[Event]] = {}
     for step in results.steps.values():
         for event in list_notable_events(step.snapshot) if step.snapshot else ():
-            row = (step.name, labels.get(event.pod, event.pod), _describe_event(event))
+            row = (step.name, labels.get(event.pod, event.pod), describe_event(event))
             rows.setdefault(row, []).append(event)
     for row, events in rows.items():
         shows = Shown(events[0].pod, _LISTS.get(events[0].kind, ()), row[0])
@@ -149,7 +149,7 @@ def _format_times(events: Sequence[Event], origin: float) -> str:
     return text if total == 1 else f"{text} ({total} times)"
 
 
-def _describe_event(event: Event) -> str:
+def describe_event(event: Event) -> str:
     text = f"container {event.container} {event.kind}" if event.container else str(event.kind)
     if event.kind is Kind.TERMINATED and event.exit_code is not None:
         return f"{text} with exit code {event.exit_code}"

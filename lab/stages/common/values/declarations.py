@@ -115,6 +115,7 @@ class Rule:
     ``is_setting``: the value follows from the pod's spec, like ``cpu.weight``, and not from the order of events.
     ``is_response``: the value says whether the API server accepted a request.
     ``is_aggregate``: the value is computed from all repetitions together.
+    ``is_sampled_if_varying``: the value counts as sampled if it varies between the attempts of one Kubernetes version.
     """
 
     is_compared: bool = True
@@ -124,6 +125,7 @@ class Rule:
     is_setting: bool = False
     is_response: bool = False
     is_aggregate: bool = False
+    is_sampled_if_varying: bool = False
 
 
 SECONDS = "_s"
@@ -135,6 +137,8 @@ EXACT = Rule()
 SETTING = Rule(is_setting=True)
 RESPONSE = Rule(is_setting=True, is_response=True)
 SAMPLED = Rule(is_sampled=True)
+PRINTED_NUMBER = Rule(is_sampled_if_varying=True)
+"""For a number that the user's own program has printed. It can be a setting as well as a measurement."""
 NOT_COMPARED = Rule(is_compared=False)
 """Makes `lab diff` skip a value, for example one that differs in every run or that only summarises other values."""
 
@@ -149,7 +153,7 @@ class Value:
     * ``subject``: the name in general terms, such as ``cpu.weight (container)``
     * ``source``: the file and line of the raw output
     * ``is_withheld``: the value is left out as unreliable, for example because the node was short of CPU time
-    * ``time_s``: when a sample of a value over time was taken; None for any other value
+    * ``time_s``: the time of a sample, an event, or the start or end of a step; None for any other value
     """
 
     pod: str
