@@ -25,16 +25,15 @@ def may_add_block(path: str, chart: Chart) -> bool:
 
 
 def _find_blocks(value: object, path: KeyPath) -> Iterator[KeyPath]:
-    """Yield the path of each empty ``resources``. An entry of a list that has an ``image`` is a container."""
+    """Yield the path of each empty ``resources``. One next to an ``image`` is that of a container."""
     if isinstance(value, dict):
-        if is_empty_block(value.get("resources")):
+        if is_empty_block(value.get("resources")) and "image" not in value:
             yield (*path, "resources")
         for key, child in value.items():
             yield from _find_blocks(child, (*path, key))
     elif isinstance(value, list):
         for index, child in enumerate(value):
-            if not (isinstance(child, dict) and "image" in child):
-                yield from _find_blocks(child, (*path, index))
+            yield from _find_blocks(child, (*path, index))
 
 
 def _has_default_mapping(chart: Chart, path: KeyPath) -> bool:

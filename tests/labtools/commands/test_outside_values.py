@@ -54,6 +54,7 @@ HARMLESS = {
     "over a mapping of the defaults": {PROD: "worker: {resources: {}}"},
     "below an unknown key": {PROD: "pod: {}\nredis: {resources: {}}"},
     "in a container": {PROD: "sidecars: [{name: a, image: a, resources: {}}]"},
+    "next to an image": {PROD: "worker: {mail: {image: a, resources: {}}}"},
     "not empty": {PROD: "pod: {resources: {requests: {cpu: 1}}}"},
     "in a file of another program": {"envs/prod/agent.yaml": f"{BLOCK}\nlisten: a\nlog: b"},
     "in values of another chart": {PROD: f"{BLOCK}\nauth: {{user: a, database: b}}"},
@@ -71,6 +72,11 @@ HARMLESS = {
 def test_other_values_need_not_render(files):
     write(strict_chart() | files)
     assert run("scan . --render")[0] == 0
+
+
+def test_a_block_in_a_list_is_tried():
+    write(strict_chart() | {PROD: "sidecars: [{image: a, pod: {resources: {}}}]"})
+    assert run("scan . --render")[0] == 3
 
 
 def test_a_folder_above_the_argument_excuses_nothing():
