@@ -6,6 +6,7 @@ from pathlib import Path
 from lab import __version__
 from lab.core.files import write_atomically
 from lab.core.model import sha256_json
+from lab.core.sampled_quantities import RATE_LISTS
 from lab.core.texts import read_if_possible
 from lab.report.analysis import OUTDATED_NOTE, Analysis
 from lab.report.summary.charted import has_chart_file, select_sampled
@@ -32,8 +33,9 @@ def update_charts(folder: Path, analysis: Analysis, warn: Callable[[str], None])
         attempts = [[attempt.shown.place, attempt.shown.started] for attempt in comparison.attempts]
         marks = [OUTDATED_NOTE] if comparison.is_outdated else []
         if sampled := select_sampled(analysis, stage):
-            # The claims choose among many pods.
-            marks += sorted(list_claimed(analysis, stage).intersection(analysis.labels))
+            # The claims choose among many pods, and can ask for the CPU panels.
+            marks += sorted(list_claimed(analysis, stage).intersection([*analysis.labels, *RATE_LISTS]))
+            marks += [f"repeated {attempt.cell.name}" for attempt in sampled if len(attempt.members) > 1]
             marks += [f"stand-in {pod}" for attempt in sampled for pod in sorted(attempt.shown.decided_usage)]
         digest = sha256_json([attempts, list(analysis.labels.items()), *marks])
         # As for summary.md, a new release alone must not change a file that users have committed.

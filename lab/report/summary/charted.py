@@ -29,4 +29,4 @@ def has_chart_file(analysis: Analysis, stage: str) -> bool:
 
 
 def get_title(analysis: Analysis, stage: str) -> str:
-    return "Memory and CPU over time" if select_sampled(analysis, stage) else analysis.stages[stage].title
+    return "Resource usage over time" if select_sampled(analysis, stage) else analysis.stages[stage].title

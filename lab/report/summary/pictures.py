@@ -59,6 +59,8 @@ SETTINGS: dict[str, Any] = {
     "axes.facecolor": "none",
 }
 _TONE_COLOURS = {"good": "C0", "bad": "C1", "": "C7"}
+_TONE_MARKS = {"good": "✓", "bad": "✗"}
+"""They stand for ✅ and ❌, which the font of the pictures lacks."""
 WIDE = 860
 NARROW = 360
 """Chart widths in pixels for desktops and for phones, where a scaled-down chart would be illegible."""
@@ -104,11 +106,18 @@ def draw(analysis: Analysis, subject: StageTable | Effects, width: int = WIDE, t
     return figure
 
 
+def _name_shown(result: Pool) -> str:
+    """Return the version, and which attempt a chart of steps shows if there are several."""
+    version = name_exactly(result.cell)
+    is_repeated = result.stage == "steps" and len(result.members) > 1
+    return f"{version}, attempt {result.shown.number}" if is_repeated else version
+
+
 def _draw_samples(figure: Figure, attempts: Sequence[Pool], analysis: Analysis, width: int) -> tuple[float, float]:
     """Draw the values over time of some attempts, and return the size in inches."""
     stage = analysis.stages[attempts[0].stage]
     assert stage.sampling is not None
-    columns = [(f"Kubernetes {name_exactly(attempt.cell)}", attempt.shown.observation) for attempt in attempts]
+    columns = [(f"Kubernetes {_name_shown(attempt)}", attempt.shown.observation) for attempt in attempts]
     labels = {name: printable(text) for name, text in analysis.labels.items()}
     for pod in {pod for attempt in attempts for pod in attempt.shown.decided_usage}:
         labels[pod] = labels.get(pod, pod) + STAND_IN
@@ -123,9 +132,7 @@ def _draw_chart(axes: Axes, table: StageTable, analysis: Analysis, width: int) -
     observed = [attempt for attempt in table.attempts if attempt.shown.observation is not None]
     observed.sort(key=lambda attempt: attempt.cell.changes)
     characters = 24 if width == WIDE else 12
-    columns = [
-        (textwrap.fill(name_exactly(attempt.cell), characters), attempt.shown.observation) for attempt in observed
-    ]
+    columns = [(textwrap.fill(_name_shown(attempt), characters), attempt.shown.observation) for attempt in observed]
     chart(axes, columns, {name: printable(text) for name, text in analysis.labels.items()})
     names = [textwrap.fill(label.get_text(), characters) for label in axes.get_yticklabels()]
     axes.set_yticklabels(names)
@@ -143,9 +150,14 @@ def _to_grid(effects: Effects) -> Grid:
     columns = []
     for position, column in enumerate(grid.columns):
         outcomes = zip(grid.keys, (row[position] for _, row in rows), strict=True)
-        entries = {key: Entry(key, outcome.text, tone=tones[outcome.good]) for key, outcome in outcomes}
+        entries = {key: _mark(Entry(key, outcome.text, tone=tones[outcome.good])) for key, outcome in outcomes}
         columns.append(replace(column, entries=entries))
     return replace(grid, columns=columns)
+
+
+def _mark(entry: Entry) -> Entry:
+    """Colour alone does not say which value is good."""
+    return replace(entry, text=f"{_TONE_MARKS[entry.tone]}\u00a0{entry.text}") if entry.tone else entry
 
 
 def _draw_tables(axes: Axes, grids: Sequence[Grid], sentences: Sequence[str]) -> tuple[float, float]:

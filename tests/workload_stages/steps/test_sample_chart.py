@@ -85,7 +85,7 @@ def test_each_version_has_its_own_time_axis_with_named_steps_and_marked_events()
 
     chart.draw(figure, [("v1.36.5", results), ("v1.37.1", results)], {}, set())
 
-    first, _, second, _ = figure.axes
+    first, second = figure.axes
     assert [axes.get_title("left") for axes in (first, second)] == ["v1.36.5", "v1.37.1"]
     assert not first.get_shared_x_axes().joined(first, second)
     assert {line.get_marker() for line in first.lines} == {"None", "s", "v"}
@@ -101,12 +101,59 @@ def test_a_node_that_was_always_starved_gets_an_empty_panel_for_cpu():
     text = format_samples({start_s + second: [sample_cgroup(uid, "app", used_s=1 + second)] for second in range(9)})
     figure = Figure(figsize=(12, 8))
 
-    chart.draw(figure, [("v1.37.1", STAGE.parse(starve(RAW | {"2-samples.jsonl": text}, start_s)))], {}, set())
+    chart.draw(figure, [("v1.37.1", STAGE.parse(starve(RAW | {"2-samples.jsonl": text}, start_s)))], {}, {"cores"})
 
     _, cpu = figure.axes
     assert [text.get_text() for text in cpu.texts] == ["unknown"]
     assert cpu.get_ylim()[1] == chart.LEAST_CORES
     assert "unknown where the node was starved" in figure.subfigs[-1].texts[0].get_text().replace("\n", " ")
+
+
+def draw_step(number, claimed=frozenset(), *, cores=0.0, high="max"):
+    """Return the chart of the capture, with samples of the pod ``batch`` in one step."""
+    end_s = list(RESULTS.steps.values())[number - 1].snapshot.time_s
+    uid = parse_lab_pods(RAW["2-pods.json"])["batch"].uid
+    rounds = {end_s - 3 + at: [sample_cgroup(uid, "app", used_s=1 + cores * at, high=high)] for at in range(3)}
+    figure = Figure(figsize=(12, 8))
+    results = STAGE.parse(RAW | {f"{number}-samples.jsonl": format_samples(rounds)})
+    chart.draw(figure, [("v1.37.1", results)], {}, claimed)
+    return figure
+
+
+def list_legend(figure):
+    return [text.get_text() for text in figure.subfigs[0].legends[0].get_texts()]
+
+
+@pytest.mark.parametrize(
+    ("step", "cores", "claimed", "has_cpu"),
+    [(2, 0.09, set(), False), (2, 0.11, set(), True), (1, 0.9, set(), False), (2, 0.0, {"throttled_share"}, True)],
+)
+def test_cpu_gets_panels_if_a_claim_reads_it_or_a_pod_is_busy_after_the_first_step(step, cores, claimed, has_cpu):
+    figure = draw_step(step, claimed, cores=cores)
+
+    assert [axes.get_ylabel() for axes in figure.axes] == ["Memory (MiB)", "CPU (cores)"][: 1 + has_cpu]
+    assert ("working set, CPU usage" in list_legend(figure)) == has_cpu
+
+
+def test_memory_high_is_drawn_only_where_it_is_set():
+    figure = draw_step(2, high=40 * MIB)
+
+    assert [40, 40, 40] in [list(line.get_ydata()) for line in figure.axes[0].lines]
+    assert "memory.high" in list_legend(figure)
+    assert "memory.high" not in list_legend(draw_step(2))
+
+
+def test_samples_without_memory_high_get_its_value_at_the_end_of_the_step():
+    rounds = {at: [sample_cgroup("u", "app")] for at in range(2)}
+    for (cgroup,) in rounds.values():
+        del cgroup["memory.high"]
+    container = SimpleNamespace(name="app", cgroup=SimpleNamespace(files={"memory.high": str(40 * MIB)}))
+    pods = {"web": SimpleNamespace(observed=SimpleNamespace(containers=[container]))}
+    step = SimpleNamespace(snapshot=SimpleNamespace(samples=read_step(rounds), pods=pods))
+
+    line = series.trace_memory_high(SimpleNamespace(steps={"leak": step}), series.Series("web", "app", "web"))
+
+    assert line == [(0, 40), (1, 40)]
 
 
 @pytest.mark.parametrize(("new_mib", "marked"), [(32, [(0, 32)]), (64, [(0, 64)])], ids=["limit", "only requests"])

@@ -35,7 +35,7 @@ def test_the_summary_gets_the_chart(tmp_path):
 
     assert main(["summary", str(folder)]) == EXIT_OK
 
-    assert "![Memory and CPU over time](steps.svg)" in (folder / "results/summary.md").read_text()
+    assert "![Resource usage over time](steps.svg)" in (folder / "results/summary.md").read_text()
     assert (folder / "results/steps.svg").read_text().count("<!-- Memory (MiB) -->") == 4
 
 

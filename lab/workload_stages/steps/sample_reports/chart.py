@@ -8,7 +8,16 @@ from itertools import batched, groupby
 from typing import Any
 
 from lab.core.formatting import format_number
-from lab.core.sampled_quantities import CORES, CPU_LIMIT, MEMORY_CURRENT, MEMORY_MAX, WORKING_SET
+from lab.core.sampled_quantities import (
+    CORES,
+    CPU_LIMIT,
+    MEMORY_CURRENT,
+    MEMORY_HIGH,
+    MEMORY_MAX,
+    RATE_LISTS,
+    WORKING_SET,
+    SampledQuantity,
+)
 from lab.core.texts import printable
 from lab.stages.common.values.tables import Columns, Labels
 from lab.workload_stages.pod_history.timeline import Event, Kind, Limit
@@ -32,9 +41,10 @@ AXIS_INCHES = 0.9
 """The width of the labels on the left."""
 MOST_NAME_LINES = 2
 LEAST_CORES = 0.1
-"""The CPU axis reaches at least this far, so that an idle pod looks idle."""
+"""A pod that stays below this is idle. The CPU axis reaches at least this far, so that it also looks idle."""
 USAGE: dict[str, Any] = {"lw": 2.2}
 WITH_CACHE: dict[str, Any] = {"lw": 1.4, "linestyle": ":"}
+THROTTLING: dict[str, Any] = {"lw": 1.0, "linestyle": "-.", "drawstyle": "steps-post"}
 MARKERS = {
     Kind.OOM_KILL: "X",
     Kind.PROBE_KILL: "P",
@@ -45,19 +55,27 @@ MARKERS = {
 }
 RESIZES = (Kind.RESIZE_PENDING, Kind.RESIZE_FAILED, Kind.RESIZED)
 
+type LegendKeys = list[tuple[str, dict[str, Any]]]
+"""The label and the style of each entry of a legend."""
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class _Panel:
-    """The two axes of one version, and what they show. Times are drawn as seconds since ``origin_s``."""
+    """The axes of one version, and what they show. Times are drawn as seconds since ``origin_s``."""
 
     memory: Any
-    cpu: Any
+    cpu: Any | None
     origin_s: float
     steps: Sequence[StepSamples]
     events: Sequence[Event]
 
+    def list_axes(self) -> list[tuple[Any, SampledQuantity, SampledQuantity]]:
+        """Return each of the axes with the usage and the limit that it shows."""
+        memory = (self.memory, WORKING_SET, MEMORY_MAX)
+        return [memory] if self.cpu is None else [memory, (self.cpu, CORES, CPU_LIMIT)]
+
     def plot(self, axes: Any, line: Line, **style: Any) -> None:
-        """Draw a line in one of the two axes."""
+        """Draw a line in one of the axes."""
         axes.plot([time_s - self.origin_s for time_s, _ in line], [value for _, value in line], **style)
 
 
@@ -84,36 +102,56 @@ def draw(figure: Any, columns: Columns, labels: Labels, claimed: Set[str]) -> fl
     groups = list(batched(lines.list_series(attempts, pods, labels), COLOURS, strict=False)) or [()]
     width = figure.get_figwidth()
     characters = int(width / CHARACTER_INCHES)
-    legend_inches = [LINE_INCHES * (1 + _count_legend_rows(group, attempts, characters)) for group in groups]
-    heights = [inches + len(columns) * (MEMORY_INCHES + CPU_INCHES + AROUND_INCHES) for inches in legend_inches]
+    has_cpu = _has_cpu_panels(attempts, claimed)
+    axes_inches = [MEMORY_INCHES, CPU_INCHES] if has_cpu else [MEMORY_INCHES]
+    legends = [_list_keys(group, attempts, has_cpu=has_cpu) for group in groups]
+    legend_inches = [LINE_INCHES * (1 + _count_legend_rows(keys, characters)) for keys in legends]
+    heights = [inches + len(columns) * (sum(axes_inches) + AROUND_INCHES) for inches in legend_inches]
     numbered = _list_numbered_steps(attempts, width)
-    caption = textwrap.wrap(printable(_write_caption(attempts, numbered, omission)), characters)
+    caption = textwrap.wrap(printable(_write_caption(attempts, numbered, omission, has_cpu=has_cpu)), characters)
     heights.append(LINE_INCHES * len(caption))
     *parts, foot = figure.subfigures(len(heights), height_ratios=heights)
-    for part, group in zip(parts, groups, strict=True):
-        _draw_versions(part, columns, group, numbered)
-        _draw_legend(part, group, attempts, characters)
+    for part, group, keys in zip(parts, groups, legends, strict=True):
+        _draw_versions(part, columns, group, numbered, axes_inches)
+        _draw_legend(part, keys, characters)
     foot.text(0.01, 1, "\n".join(caption), va="top", size="small", color="#555555")
     return sum(heights)
 
 
-def _draw_versions(figure: Any, columns: Columns, group: Sequence[Series], numbered: Set[str]) -> None:
-    grid = figure.subplots(2 * len(columns), height_ratios=[MEMORY_INCHES, CPU_INCHES] * len(columns))
-    for (version, results), (memory, cpu) in zip(columns, batched(grid, 2, strict=True), strict=True):
+def _has_cpu_panels(attempts: Sequence[StepResults], claimed: Set[str]) -> bool:
+    """The first step does not count, because most containers are busy while they start."""
+    if not claimed.isdisjoint(RATE_LISTS):
+        return True
+    later = [samples for results in attempts for step, samples in lines.list_sampled_steps(results) if step.number > 1]
+    usage = (lines.trace([step], *cgroup, CORES) for step in later for cgroup in step.cgroups)
+    return any(cores > LEAST_CORES for line in usage for _, cores in line)
+
+
+def _draw_versions(
+    figure: Any, columns: Columns, group: Sequence[Series], numbered: Set[str], axes_inches: list[float]
+) -> None:
+    """``axes_inches`` has the height of the memory axes, and then that of the CPU axes, if there are any."""
+    per_version = len(axes_inches)
+    grid = figure.subplots(per_version * len(columns), height_ratios=axes_inches * len(columns), squeeze=False)[:, 0]
+    for (version, results), (memory, *below) in zip(columns, batched(grid, per_version, strict=True), strict=True):
+        cpu = below[0] if below else None
         steps = [step for _, step in lines.list_sampled_steps(results)]
         panel = _Panel(memory=memory, cpu=cpu, origin_s=find_origin(results), steps=steps, events=_list_events(results))
         name_lines = _draw_steps(panel, results, numbered, figure.figure.get_figwidth())
         memory.set_title(version, loc="left", weight="bold", size="medium", pad=8 + 13 * name_lines)
-        _label_starvation(panel, group)
         for position, series in enumerate(group):
             _draw_series(panel, series, position)
+            panel.plot(memory, lines.trace_memory_high(results, series), color=f"C{position}", **THROTTLING)
         _draw_events(panel, group)
         period = (steps[0].start_s - panel.origin_s, steps[-1].end_s - panel.origin_s)
         memory.set(ylabel="Memory (MiB)", xlim=period)
-        memory.tick_params(labelbottom=False)
-        cpu.set(ylabel="CPU (cores)", xlim=period)
-        cpu.xaxis.set_major_formatter(lambda seconds, _: f"{format_number(seconds)} s")
-    for same_kind, least in ((grid[::2], 1), (grid[1::2], LEAST_CORES)):
+        if cpu:
+            memory.tick_params(labelbottom=False)
+            cpu.set(ylabel="CPU (cores)", xlim=period)
+            _label_starvation(cpu, panel, group)
+        (cpu or memory).xaxis.set_major_formatter(lambda seconds, _: f"{format_number(seconds)} s")
+    for position, least in enumerate([1, LEAST_CORES][:per_version]):
+        same_kind = grid[position::per_version]
         drawn = [value for axes in same_kind for line in axes.lines for value in line.get_ydata()]
         top = max([least, *(1.08 * value for value in drawn if not math.isnan(value))])
         for axes in same_kind:
@@ -153,12 +191,12 @@ def _draw_steps(panel: _Panel, results: StepResults, numbered: Set[str], width: 
         tallest = max(tallest, len(name))
         above = panel.memory.get_xaxis_transform()
         panel.memory.text((start_s + end_s) / 2, 1.02, "\n".join(name), transform=above, ha="center", size="small")
-        for axes in (panel.memory, panel.cpu):
+        for axes, _, _ in panel.list_axes():
             axes.axvspan(start_s, end_s, color="C7", alpha=0.13 if step.number % 2 else 0.03, lw=0)
     return tallest
 
 
-def _label_starvation(panel: _Panel, group: Sequence[Series]) -> None:
+def _label_starvation(cpu: Any, panel: _Panel, group: Sequence[Series]) -> None:
     """Say why some steps have no CPU usage at all, so that the pods do not look idle."""
 
     def is_starved(step: StepSamples) -> bool:
@@ -170,7 +208,7 @@ def _label_starvation(panel: _Panel, group: Sequence[Series]) -> None:
         if is_withheld:
             middle_s = (steps[0].start_s + steps[-1].end_s) / 2 - panel.origin_s
             style = {"ha": "center", "va": "center", "size": "small", "color": "#555555"}
-            panel.cpu.text(middle_s, 0.5, "unknown", transform=panel.cpu.get_xaxis_transform(), **style)
+            cpu.text(middle_s, 0.5, "unknown", transform=cpu.get_xaxis_transform(), **style)
 
 
 def _style_limit(position: int) -> dict[str, Any]:
@@ -181,7 +219,7 @@ def _style_limit(position: int) -> dict[str, Any]:
 def _draw_series(panel: _Panel, series: Series, position: int) -> None:
     colour = f"C{position}"
     _draw_cache(panel, series, colour)
-    for axes, used, limited in ((panel.memory, WORKING_SET, MEMORY_MAX), (panel.cpu, CORES, CPU_LIMIT)):
+    for axes, used, limited in panel.list_axes():
         panel.plot(axes, lines.trace(panel.steps, series.pod, series.container, used), color=colour, **USAGE)
         panel.plot(axes, lines.trace_limit(panel.steps, series, limited), color=colour, **_style_limit(position))
 
@@ -200,7 +238,7 @@ def _draw_events(panel: _Panel, group: Sequence[Series]) -> None:
             limit=lines.trace_limit(panel.steps, series, limited),
         )
         for position, series in enumerate(group)
-        for axes, used, limited in ((panel.memory, WORKING_SET, MEMORY_MAX), (panel.cpu, CORES, CPU_LIMIT))
+        for axes, used, limited in panel.list_axes()
     ]
     for event in panel.events:
         concerned = [trace for trace in traces if _concerns(event, trace.series)]
@@ -262,10 +300,17 @@ def _concerns(event: Event, series: Series) -> bool:
     return event.pod == series.pod and (series.stands_for_pod or event.container in ("", series.container))
 
 
-def _list_keys(group: Sequence[Series], attempts: Sequence[StepResults]) -> list[tuple[str, dict[str, Any]]]:
+def _list_keys(group: Sequence[Series], attempts: Sequence[StepResults], *, has_cpu: bool) -> LegendKeys:
     """Return the entries of the legend: the series, the kinds of lines and the marked events."""
     keys = [(series.label, {"color": f"C{position}", "lw": 7}) for position, series in enumerate(group)]
-    neutral = [("working set, CPU usage", USAGE), ("memory.current", WITH_CACHE), ("limit", _style_limit(0))]
+    usage = "working set, CPU usage" if has_cpu else "working set"
+    neutral = [(usage, USAGE), ("memory.current", WITH_CACHE), ("limit", _style_limit(0))]
+    levels = (
+        level for results in attempts for series in group for _, level in lines.trace_memory_high(results, series)
+    )
+    if not all(map(math.isnan, levels)):
+        is_sampled = lines.has_list(attempts, MEMORY_HIGH)
+        neutral.append(("memory.high" if is_sampled else "memory.high at the step's end", THROTTLING))
     events = [event for results in attempts for event in _list_events(results)]
     kinds = {event.kind for event in events if any(_concerns(event, series) for series in group)}
     neutral += [(str(kind), _style_marker(kind)) for kind in MARKERS if kind in kinds]
@@ -279,19 +324,18 @@ def _lay_out_legend(labels: Sequence[str], characters: int) -> tuple[list[str], 
     return wrapped, max(1, min(3, characters // (longest + 7)))
 
 
-def _count_legend_rows(group: Sequence[Series], attempts: Sequence[StepResults], characters: int) -> float:
-    labels, columns = _lay_out_legend([label for label, _ in _list_keys(group, attempts)], characters)
+def _count_legend_rows(keys: LegendKeys, characters: int) -> float:
+    labels, columns = _lay_out_legend([label for label, _ in keys], characters)
     return sum(label.count("\n") + 1 for label in labels) / columns
 
 
-def _draw_legend(figure: Any, group: Sequence[Series], attempts: Sequence[StepResults], characters: int) -> None:
-    keys = _list_keys(group, attempts)
+def _draw_legend(figure: Any, keys: LegendKeys, characters: int) -> None:
     handles = [figure.axes[0].plot([], [], **style)[0] for _, style in keys]
     labels, columns = _lay_out_legend([label for label, _ in keys], characters)
     figure.legend(handles, labels, loc="outside upper left", ncols=columns, frameon=False, fontsize="small")
 
 
-def _write_caption(attempts: Sequence[StepResults], numbered: Set[str], omission: str) -> str:
+def _write_caption(attempts: Sequence[StepResults], numbered: Set[str], omission: str, *, has_cpu: bool) -> str:
     steps = [pair for results in attempts for pair in lines.list_sampled_steps(results)]
     names = dict.fromkeys(f"{step.number} {step.name}" for step, _ in steps if step.name in numbered)
     sentences = [
@@ -300,8 +344,10 @@ def _write_caption(attempts: Sequence[StepResults], numbered: Set[str], omission
         f"Steps: {', '.join(names)}." if names else "",
         omission,
     ]
-    if any(samples.is_user_mode for _, samples in steps):
+    if has_cpu and any(samples.is_user_mode for _, samples in steps):
         sentences.append(f"CPU usage is {UNREPRESENTATIVE_CPU}.")
     if any(samples.starvation for _, samples in steps):
-        sentences.append("CPU usage is unknown where the node was starved.")
+        sentences.append(
+            "CPU usage is unknown where the node was starved." if has_cpu else "The node was starved at times."
+        )
     return " ".join(filter(None, sentences))

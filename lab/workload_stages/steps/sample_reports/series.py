@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence, Set
 from dataclasses import dataclass
 
 from lab.core.formatting import MIB
-from lab.core.sampled_quantities import BYTES, SampledQuantity
+from lab.core.sampled_quantities import BYTES, MEMORY_HIGH, SampledQuantity
 from lab.stages.common.values.tables import Labels, label_pods
 from lab.workload_stages.steps.observation import StepResult, StepResults
 from lab.workload_stages.steps.samples.parser import LONGEST_GAP_S, POD_ITSELF, CgroupSample, StepSamples
@@ -108,6 +108,30 @@ def trace_limit(steps: Sequence[StepSamples], series: Series, quantity: SampledQ
         limits = [value for own_s, value in known[position : position + 1] if own_s - time_s < SAME_ROUND_S]
         line.append((time_s, min([*limits, limit])))
     return line
+
+
+def trace_memory_high(results: StepResults, series: Series) -> Line:
+    """Return ``memory.high`` over time. If the samples lack it, each step has the value at its end."""
+    steps = list_sampled_steps(results)
+    if sampled := trace_limit([samples for _, samples in steps], series, MEMORY_HIGH):
+        return sampled
+    line: Line = []
+    for step, samples in steps:
+        level = _read_memory_high(step, series)
+        line += [(sample.time_s, level) for sample in samples.cgroups.get((series.pod, series.container), ())]
+    return line
+
+
+def has_list(attempts: Sequence[StepResults], quantity: SampledQuantity) -> bool:
+    """Return whether any of the attempts has sampled a quantity."""
+    return any(quantity.select(samples) for _, samples in _iter_cgroups(attempts))
+
+
+def _read_memory_high(step: StepResult, series: Series) -> float:
+    pod = step.snapshot.pods.get(series.pod) if step.snapshot else None
+    containers = pod.observed.containers if pod else ()
+    contents = (str(entry.cgroup.files["memory.high"]) for entry in containers if entry.name == series.container)
+    return next((int(content) / MIB for content in contents if content.isdecimal()), math.nan)
 
 
 def list_levels_near(line: Line, time_s: float) -> list[float]:
