@@ -42,6 +42,9 @@ class Trace:
     places: list[tuple[Keys, str | None]] = field(default_factory=list)
     """The keys of each value, even a missing one, with the text that the expression has looked for in it."""
 
+    wholes: list[Keys] = field(default_factory=list)
+    """The keys of each record or list that the expression has used as a whole."""
+
     def list_reads(self) -> list[Read]:
         """Return each value once, in order."""
         return list(dict.fromkeys(Read.locate(keys, item) for keys, item in dict.fromkeys(self.places)))
@@ -172,6 +175,7 @@ class ViewRecord:
     def unwrap(self) -> Any:
         """Return the plain value. Raise Missing if any nested value is missing."""
         self._record()
+        self._trace.wholes.append(self._keys)
         for key in self._raw if self.is_mapping else ():
             self._record(key)
         return self._to_plain()
@@ -256,7 +260,7 @@ class _SampleRecord(ViewRecord):
         if not (part := self._raw[key]):
             self._record()
             raise Missing(f"{path} is empty, because the step has only {count(len(self._raw), 'sample')}")
-        return _SampleRecord(self._keys, SampleList(part, self._raw.caveat), self._trace, path)
+        return _SampleRecord((*self._keys, key), SampleList(part, self._raw.caveat), self._trace, path)
 
     def __iter__(self) -> Iterator[Any]:
         values: list[Any] = self.unwrap()

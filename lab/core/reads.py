@@ -1,9 +1,8 @@
 """Name a measured value that a claim reads, and its step, pod and container."""
 
-from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
-Keys = tuple[str | int | None, ...]
+Keys = tuple[str | int | slice | None, ...]
 """The way to a value in a stage's view, such as ``("pods", "web", "phase")``. None stands for any key."""
 PODS = "pods"
 """The name of the value that says which pods exist."""
@@ -40,7 +39,7 @@ class Read:
         ('start', 'web', 'pod.status.conditions.type')
         """
         read = cls(item=item)
-        rest: Sequence[str | int | None] = keys
+        rest: Keys = keys
         while len(rest) > 2 and rest[0] in _COLLECTIONS:
             collection, key, *rest = rest
             read = read._enter(collection, None if key is None else str(key))

@@ -1,10 +1,11 @@
 """Lay out the summary deterministically: the answer, its evidence, then other results."""
 
 import re
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Container, Iterable, Iterator, Sequence
 from dataclasses import replace
 
 from lab.core.markdown import protect
+from lab.core.reads import Keys
 from lab.report import article_claims as article
 from lab.report.analysis import PLACEHOLDER, Analysis
 from lab.report.article import remarks as article_remarks
@@ -33,6 +34,7 @@ from lab.report.summary.charted import describe_cpu_caveat, has_chart_file, sele
 from lab.report.summary.effects import build_effects, split_cells
 from lab.report.summary.method import lay_out_method, lay_out_prediction
 from lab.report.summary.runs import describe_newest_run, describe_reference
+from lab.report.tables.claimed import build_claimed_grid, list_claims_by_keys
 from lab.report.tables.evidence import quote_rankings
 from lab.report.tables.grids import Grid, split
 from lab.report.tables.pivot import build_grids
@@ -41,6 +43,7 @@ from lab.report.versions import explain_gates, name_cells, name_exactly
 from lab.results.grid import ResultGrid
 from lab.results.reading import Reading
 from lab.results.reference import is_shipped_notes
+from lab.stages.common.values.notes import Note
 
 HOW_TO_READ = Paragraph(
     "Each claim's prediction and falsification condition were recorded before the measurement. "
@@ -210,12 +213,16 @@ def _lay_out_evidence(analysis: Analysis, answer: Answer, level: int, *, is_firs
     for name in analysis.measured_stages:
         title = analysis.stages[name].title
         comparison = analysis.group.tables[name]
-        grids = build_grids(analysis, name)
+        claimed = list_claims_by_keys(analysis, name)
+        grids = build_grids(analysis, name, has_claimed_table=bool(claimed))
+        notes, quotations = _split_notes(analysis, name, claimed)
         yield Heading(level, title, name if is_first else "")
         yield from _mark_outdated(analysis, name)
         if name != answering_stage:
             yield from _tell(_list_headlines(analysis, name, answer))
-        yield from _say(describe_shown(comparison.attempts), "soft")
+        yield from _lay_out_grids(build_claimed_grid(analysis, name, claimed))
+        subject = "chart, further tables and notes" if claimed else "values"
+        yield from _say(describe_shown(comparison.attempts, subject=subject), "soft")
         yield from _say(describe_stage_method(comparison))
         yield from _say(explain_stage(comparison, analysis.labels))
         chart = Chart(analysis, name, is_stored=is_first and has_chart_file(analysis, name))
@@ -227,8 +234,9 @@ def _lay_out_evidence(analysis: Analysis, answer: Answer, level: int, *, is_firs
         for caption, line in quote_rankings(comparison):
             yield from (Paragraph(caption, "soft caption"), Code("text", line))
         yield from [] if is_sampled else charts
-        yield from _list([protect(note) for note in remarks.list_notes(analysis, comparison)], "soft")
-        yield from _collapse("Details", _lay_out_grids(grids["details"] + ([pods[name]] if name in pods else [])))
+        yield from notes
+        details = _lay_out_grids(grids["details"] + ([pods[name]] if name in pods else []))
+        yield from _collapse("Details", [*details, *quotations])
         yield LinkedValues(analysis, name)
         if tables := list(_lay_out_grids(grids["diagnostics"])):
             diagnostics += [Paragraph(f"**{title}**"), *_mark_outdated(analysis, name), *tables]
@@ -239,6 +247,19 @@ def _lay_out_evidence(analysis: Analysis, answer: Answer, level: int, *, is_firs
     yield from _collapse("Conditions of the measurements", diagnostics)
     table = TextTable(["Stage", "Version", "Attempt", "Run", "Inputs"], attempts)
     yield Collapsed("Attempts and environment", [table, *_list(remarks.list_facts(analysis))])
+
+
+def _split_notes(analysis: Analysis, stage: str, claimed: Container[Keys]) -> tuple[list[Block], list[Block]]:
+    """Return the notes that stay open, and those that quote an output which no claim reads."""
+
+    def is_open(note: Note) -> bool:
+        return not note.quotes or (stage, note.place, note.quotes) in claimed
+
+    def lay_out_notes(is_wanted: Callable[[Note], bool]) -> list[Block]:
+        notes = remarks.list_notes(analysis, analysis.group.tables[stage], is_wanted=is_wanted)
+        return _list([protect(note) for note in notes], "soft")
+
+    return lay_out_notes(is_open), lay_out_notes(lambda note: not is_open(note))
 
 
 def _mark_outdated(analysis: Analysis, stage: str) -> list[Block]:

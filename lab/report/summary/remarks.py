@@ -1,5 +1,7 @@
 """The lines of a summary about failed claims, notes, substitutions, the environment and excluded attempts."""
 
+from collections.abc import Callable
+
 from lab.core.formatting import join_with_and
 from lab.core.markdown import protect
 from lab.core.model import Cell, Verdict
@@ -86,7 +88,12 @@ def _join_lines(text: str) -> str:
 
 
 def list_notes(
-    analysis: Analysis, comparison: StageTable, *, with_problems: bool = True, with_remarks: bool = True
+    analysis: Analysis,
+    comparison: StageTable,
+    *,
+    with_problems: bool = True,
+    with_remarks: bool = True,
+    is_wanted: Callable[[Note], bool] = lambda note: True,
 ) -> list[str]:
     """List each of a stage's notes and problems once, with its steps or pods, and its versions unless it has all."""
     stage = analysis.stages[comparison.stage]
@@ -101,7 +108,7 @@ def list_notes(
             notes.extend(Note(analysis.labels.get(name, name), text) for text in pod.remarks)
         if attempt.shown.problem and with_problems:
             notes.append(f"problem: {attempt.shown.problem}")
-        for note in (Note("", note) if isinstance(note, str) else note for note in notes):
+        for note in filter(is_wanted, (Note("", note) if isinstance(note, str) else note for note in notes)):
             cells = by_text.setdefault(_join_lines(note.text), {}).setdefault(_join_lines(note.place), [])
             if attempt.cell not in cells:
                 cells.append(attempt.cell)

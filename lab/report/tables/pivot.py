@@ -1,6 +1,6 @@
 """Merge the tables that a stage describes for each version into grids, in which versions that agree appear once."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping, Sequence, Set
 from dataclasses import replace
 from itertools import chain
 from typing import get_args
@@ -26,16 +26,21 @@ SHARED_CORES = "A difference in time need not come from the version, because nod
 FEW_COLUMNS = 4
 
 
-def build_grids(analysis: Analysis, stage: str) -> dict[Section, list[Grid]]:
+def build_grids(analysis: Analysis, stage: str, *, has_claimed_table: bool = False) -> dict[Section, list[Grid]]:
+    """Return the tables of the shown attempts. Beside a table of what the claims read, fewer are ``main`` tables."""
     tables: dict[tuple[Section, Row], dict[Cell, Table]] = {}
     main: dict[Cell, list[Entry]] = {}
     comparison = analysis.group.tables[stage]
     has_same_pods = article_values.has_same_pods(comparison)
+    claimed = set() if has_claimed_table else list_claimed(analysis, stage)
+    is_repeated = any(len(attempt.members) > 1 for attempt in comparison.attempts)
     for attempt in comparison.attempts:
         if attempt.shown.observation is None:
             continue
         points = article_values.get_points(attempt.cell) if has_same_pods else {}
-        stage_tables = _list_tables(analysis, stage, attempt.shown.observation)
+        stage_tables = _list_tables(analysis, stage, attempt.shown.observation, claimed)
+        if has_claimed_table:
+            stage_tables = [_collapse(table, is_repeated=is_repeated) for table in stage_tables]
         if stage == "class" and article.has_main_claim(analysis.claims):
             stage_tables = [*stage_tables, evidence.build_gates_table(attempt.shown)]
         main[attempt.cell] = [entry for table in stage_tables if table.section == "main" for entry in table.entries]
@@ -48,12 +53,23 @@ def build_grids(analysis: Analysis, stage: str) -> dict[Section, list[Grid]]:
     for (section, _), by_cell in tables.items():
         if section == "details":
             by_cell = {cell: _hide_repeated(table, grids["main"], main[cell]) for cell, table in by_cell.items()}
-        grid = merge_tables(by_cell, analysis.group.cells)
-        if len(by_cell) > 1 and any(table.has_times for table in by_cell.values()):
-            grid = replace(grid, caption=". ".join(filter(None, [grid.caption, SHARED_CORES])), compares_times=True)
+        grid = merge_versions(by_cell, analysis.group.cells)
         if grid.columns:
             grids[section].append(grid)
     return grids
+
+
+def merge_versions(tables: Mapping[Cell, Table], known: Sequence[Cell]) -> Grid:
+    """Merge the tables of several versions, with a caveat if that compares times."""
+    grid = merge_tables(tables, known)
+    if len(tables) > 1 and any(table.has_times for table in tables.values()):
+        return replace(grid, caption=". ".join(filter(None, [grid.caption, SHARED_CORES])), compares_times=True)
+    return grid
+
+
+def _collapse(table: Table, *, is_repeated: bool) -> Table:
+    is_collapsed = table.collapse == "always" or (table.collapse == "if-repeated" and is_repeated)
+    return replace(table, section="details") if is_collapsed else table
 
 
 def _hide_repeated(table: Table, shown: Sequence[Grid], main: Sequence[Entry]) -> Table:
@@ -99,11 +115,11 @@ def _shows_any(entry: Entry, reads: Sequence[Read]) -> bool:
     return entry.subject is not None and any(read.may_be_of(entry.subject.pod) for read in reads)
 
 
-def _list_tables(analysis: Analysis, name: str, observation: object) -> list[Table]:
+def _list_tables(analysis: Analysis, name: str, observation: object, claimed: Set[str]) -> list[Table]:
     stage = analysis.stages[name]
     if stage.tables_for_claims is None:
         return stage.tables(observation, analysis.labels)
-    return stage.tables_for_claims(observation, analysis.labels, list_claimed(analysis, name))
+    return stage.tables_for_claims(observation, analysis.labels, claimed)
 
 
 def list_claimed(analysis: Analysis, stage: str) -> set[str]:

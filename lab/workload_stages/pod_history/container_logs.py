@@ -16,6 +16,7 @@ from lab.core.partial_text import (
     get_parts,
     get_visible_start,
 )
+from lab.core.printed import keep_text
 from lab.parsers.inside import Sourced
 from lab.parsers.lines import Record, add_sources, parse_records
 from lab.parsers.raw_lines import RawLine
@@ -146,7 +147,7 @@ def is_named_number(line: str) -> bool:
 def _parse_value(text: str) -> float | str:
     if match := _NUMBER.fullmatch(text):
         fraction, exponent = match.groups()
-        return float(text) if fraction or exponent else int(text)
+        return keep_text(text, is_whole=not (fraction or exponent))
     return text
 
 

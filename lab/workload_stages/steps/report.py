@@ -53,7 +53,7 @@ def tables(results: StepResults, labels: Labels, claimed: Set[str] = frozenset()
     """Return what every step did, its events, and the pods and values that it changed or that claims read."""
     step_results = []
     states: list[Entry] = []
-    previous: dict[str, list[tuple[str, str]]] = {}
+    previous: dict[str, list[tuple[str, str, object]]] = {}
     snapshots = [step.snapshot for step in results.steps.values() if step.snapshot]
     names_containers = any(_has_several_containers(snapshot) for snapshot in snapshots)
     before = None
@@ -63,7 +63,7 @@ def tables(results: StepResults, labels: Labels, claimed: Set[str] = frozenset()
         pods = step.snapshot.pods if step.snapshot else {}
         for pod, label in label_pods(pods, labels):
             state = list(_iter_state((name, label), pods[pod], names_containers=names_containers))
-            texts = [(entry.column, entry.text) for entry in state]
+            texts = [(entry.column, entry.text, entry.exact) for entry in state]
             if previous.get(label) == texts:
                 # Hide a row that is the same as after the previous step.
                 state = [replace(entry, is_default=True) for entry in state]
@@ -71,9 +71,9 @@ def tables(results: StepResults, labels: Labels, claimed: Set[str] = frozenset()
             states += state
     return [
         Table(("Step", "Action", "Waited for"), step_results),
-        Table(("Step", "Pod", "Event"), list(_iter_events(results, labels)), caption=CLOCK),
-        Table(("Step", "New or changed pod"), states, has_versions_in_rows=True),
-        Table(("Step", "Pod", "New or changed value"), list_value_entries(results, labels, claimed)),
+        Table(("Step", "Pod", "Event"), list(_iter_events(results, labels)), caption=CLOCK, collapse="if-repeated"),
+        Table(("Step", "New or changed pod"), states, has_versions_in_rows=True, collapse="always"),
+        Table(("Step", "Pod", "New or changed value"), list_value_entries(results, labels, claimed), collapse="always"),
     ]
 
 
@@ -181,7 +181,7 @@ def _iter_state(row: tuple[str, str], pod: PodSnapshot, *, names_containers: boo
         )
         for file in (WEIGHT, CPU_MAX, MEMORY_MAX):
             text = format_file(file, pod.observed.cgroup)
-            yield Entry(row, text, f"pod {file}", is_default=text == "max")
+            yield Entry(row, text, f"pod {file}", is_default=text == "max", exact=pod.observed.cgroup.files[file])
     for name, container in pod.containers.items():
         column = f"Restarts of {name}" if names_containers else "Restarts"
         restarts = container.restarts
@@ -203,6 +203,7 @@ def notes(results: StepResults, labels: Labels) -> list[Note]:
                 texts.append(f"{labels.get(event.pod, event.pod)}, {event.kind}: {message}")
         texts += [f"{labels.get(pod, pod)}: {cause}" for pod, cause in _iter_node_causes(step, results.engine)]
         lines += [Note(name, text) for text in texts if text]
+        lines += _iter_outputs(name, step.command) if step.command else ()
     return lines
 
 
@@ -233,22 +234,14 @@ def _iter_answer(step: StepResult) -> Iterator[str]:
     has_warning = step.action == "patch" and "Warning: " in step.message
     if step.answer == "refused" or has_warning:
         yield omit_quotations(step.message) if step.action == "patch" else step.message
-    if step.command:
-        if not _is_measurement(step.command):
-            yield _describe_output("output", step.command.output, is_cut="stdout" in step.command.cut)
-        yield _describe_output("error output", step.command.error_output, is_cut="stderr" in step.command.cut)
 
 
-def _is_measurement(command: CommandResult) -> bool:
-    """Return whether each line of the output is a number with a name. A table has those that a claim reads."""
-    numbers = [value for value in command.values.view.values() if isinstance(value, int | float)]
-    return len(numbers) == len(command.output.splitlines())
-
-
-def _describe_output(title: str, text: str, *, is_cut: bool) -> str:
-    """Return the note about a stream of a command; empty if it printed nothing."""
-    if is_cut:
-        return f"the {title} is too long to be stored, so claims can read only its start"
-    if len(text) > MAX_SHOWN_CHARS:
-        return f"{title}: {text[:MAX_SHOWN_CHARS]}…"
-    return f"{title}: {text}" if text else ""
+def _iter_outputs(step: str, command: CommandResult) -> Iterator[Note]:
+    """Yield a note about each stream to which a command has printed."""
+    for name, stream, text in (("output", "stdout", command.output), ("error_output", "stderr", command.error_output)):
+        title = name.replace("_", " ")
+        if stream in command.cut:
+            yield Note(step, f"the {title} is too long to be stored, so claims can read only its start")
+        elif text:
+            shown = f"{text[:MAX_SHOWN_CHARS]}…" if len(text) > MAX_SHOWN_CHARS else text
+            yield Note(step, f"{title}: {shown}", quotes=name)

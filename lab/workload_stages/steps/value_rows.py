@@ -39,11 +39,14 @@ def list_value_entries(results: StepResults, labels: Labels, claimed: Set[str]) 
         previous = None
         for step, value in points:
             text = format_measured(value)
-            is_news = text != previous and (value.value is not None or bool(value.table_order))
+            is_news = (text, value.value) != previous and (value.value is not None or bool(value.table_order))
             row = (step, labels.get(pod, pod) or NODE_LABEL, quantity)
             shows = Shown(pod, (value.name,), step)
-            entries.append(Entry(row, text, is_default=not (matters and is_news), is_time=value.is_time, shows=shows))
-            previous = text
+            entry = Entry(
+                row, text, is_default=not (matters and is_news), is_time=value.is_time, shows=shows, exact=value.value
+            )
+            entries.append(entry)
+            previous = (text, value.value)
     entries.sort(key=lambda entry: step_names.index(entry.row[0]))
     return entries
 

@@ -8,6 +8,7 @@ from typing import Any
 
 from lab.core.model import Extended
 from lab.core.partial_text import UNKNOWN_KEYS, UnknownPart, find_unknown_part
+from lab.core.printed import PrintedFloat, PrintedInt
 from lab.parsers.raw_lines import RawLine
 from lab.parsers.starvation import to_unknown_part
 from lab.stages.common.values.declarations import (
@@ -109,7 +110,7 @@ def _combine(values: Sequence[Any], name: str = "") -> Any:
     # A median of 0 would hide the repetitions in which the container failed.
     if name in ("restarts", "oom_kills") and 0 in values:
         return None
-    is_quantity = name != "exit_code" and all(type(value) in (int, float) for value in values)
+    is_quantity = name != "exit_code" and all(type(value) in (int, float, PrintedInt, PrintedFloat) for value in values)
     return statistics.median(values) if is_quantity else None
 
 

@@ -9,6 +9,8 @@ class Note:
 
     place: str
     text: str
+    quotes: str = ""
+    """The name in claims of the output that it quotes, such as ``error_output``. ``place`` is then the step."""
 
     def __str__(self) -> str:
         """Return the note as it reads alone: ``shrink: web, resize failed``."""

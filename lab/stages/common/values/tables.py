@@ -1,11 +1,12 @@
 """The classes with which a stage describes its result tables, for the terminal, Markdown and HTML alike."""
 
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Hashable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Literal
 
 from lab.core.formatting import MIB, choose_digits, format_number, format_percent
+from lab.core.printed import Printed
 from lab.core.reads import Read
 from lab.rules.cgroups import counts_bytes
 from lab.stages.common.values.declarations import Scalar, Value
@@ -27,6 +28,8 @@ Section = Literal["main", "explanation", "details", "diagnostics"]
 the measurement. ``explanation`` tables follow the ``main`` tables in the summary and on the HTML page, and are left out
 of the terminal output and the plots.
 """
+Collapse = Literal["never", "if-repeated", "always"]
+"""When the summary moves a ``main`` table to the details, because a table of the values that claims read is open."""
 UNKNOWN = "unknown"
 """The text of a value that was not measured."""
 CPU_RATIO = "CPU against the first pod"
@@ -117,6 +120,7 @@ class Entry:
     * ``subject``: the key of this value in ``published.toml``, which has the article's numbers
     * ``published``: the numbers under that key
     * ``shows``: which values it stands for, so that reports can mark it if a stand-in decides one of them
+    * ``exact``: the value before it was rounded; two entries agree only if these are equal too
     """
 
     row: tuple[str, ...]
@@ -129,6 +133,7 @@ class Entry:
     published: tuple[float | str, ...] = ()
     is_time: bool = False
     shows: Shown | None = None
+    exact: Hashable = None
 
     @classmethod
     def from_measurement(
@@ -171,7 +176,7 @@ class Entry:
     def agrees_with(self, other: Entry) -> bool:
         """Return whether this entry and another Kubernetes version's entry are equal, or differ only by noise."""
         if self.measurement is None or other.measurement is None:
-            return self.text == other.text
+            return (self.text, self.exact) == (other.text, other.exact)
         distance = abs(self.measurement.value - other.measurement.value)
         tolerance = max(self.measurement.tolerance, other.measurement.tolerance)
         return self.measurement.unit == other.measurement.unit and distance <= tolerance
@@ -193,6 +198,7 @@ class Table:
     section: Section = "main"
     caption: str = ""
     has_versions_in_rows: bool = False
+    collapse: Collapse = "never"
 
     @property
     def has_times(self) -> bool:
@@ -230,6 +236,8 @@ def split_measured(value: Scalar, unit: str, label: str) -> tuple[str, str]:
     >>> split_measured("216145920", "", "memory_current")
     ('206', 'MiB')
     """
+    if isinstance(value, Printed):
+        return value.text, unit
     if not unit and str(value).isdecimal() and counts_bytes(label.split()):
         value, unit = int(str(value)) / MIB, "MiB"
     if not isinstance(value, float):
