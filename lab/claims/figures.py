@@ -41,7 +41,7 @@ def format_shown(show: str, conditions: Sequence[str], cell: Cell, view: Mapping
     while isinstance(node, ast.IfExp):
         node = node.body if evaluate(node.test) else node.orelse
     value = evaluate(node)
-    thresholds = _Thresholds(conditions, cell, view)
+    thresholds = Thresholds(conditions, cell, view)
     match node:
         case ast.Call(func=ast.Name("percent"), args=[argument]):
             fraction = to_term(evaluate(argument))
@@ -56,7 +56,7 @@ def format_shown(show: str, conditions: Sequence[str], cell: Cell, view: Mapping
 
 
 @dataclass(frozen=True)
-class _Thresholds:
+class Thresholds:
     """The numbers that a claim's conditions compare."""
 
     conditions: Sequence[str]
@@ -96,7 +96,7 @@ def _select_numbers(values: Iterable[Any]) -> list[float]:
     return [number for number in numbers if number is not None and abs(number) < sys.float_info.max]
 
 
-def _format_value(value: Any, thresholds: _Thresholds, per_mib: int | None) -> str:
+def _format_value(value: Any, thresholds: Thresholds, per_mib: int | None) -> str:
     """Format a number, a text or a list of them. For a size, ``per_mib`` says how many of its units make a MiB."""
     if isinstance(value, list):
         items = [
