@@ -220,7 +220,7 @@ def _describe(keys: Keys, value: Any) -> str:
     if isinstance(value, str):
         return (value or NONE) if len(value) <= MAX_TEXT_CHARS and "\n" not in value else NOT_QUOTED
     if isinstance(value, dict) and keys[-1] not in ("pods", "containers"):
-        return f"present, {NOT_QUOTED}"
+        return NOT_QUOTED
     names = ", ".join((name_record(item) or NOT_QUOTED) if isinstance(item, dict) else str(item) for item in value)
     if isinstance(value, PartialList):
         return f"at least {names}" if names else UNKNOWN

@@ -145,12 +145,10 @@ def test_tables_show_only_the_values_that_a_claim_reads_and_the_export_has_all()
     assert exported["run: values cache"] == (200, "1-answer.json:1")
 
 
-@pytest.mark.parametrize(
-    ("stdout", "is_quoted"), [("rss=4\ncache=200", False), ("rss=4\ndone", True), ("HOME=/", True)]
-)
-def test_a_note_quotes_an_output_unless_it_has_only_numbers_with_names(stdout, is_quoted):
+@pytest.mark.parametrize("stdout", ["rss=4\ncache=200", "rss=4\ndone"])
+def test_a_note_quotes_every_output(stdout):
     notes = stage.STAGE.notes(parse_answer(measure(stdout)), {})
-    assert (f"output: {stdout}" in [note.text for note in notes]) == is_quoted
+    assert [note.text for note in notes if note.quotes == "output"] == [f"output: {stdout}"]
 
 
 @pytest.mark.parametrize(
