@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from lab.claims.expressions import compile_expression, evaluate_expression
-from lab.claims.figures import _Thresholds as Thresholds
+from lab.claims.figures import Thresholds
 from lab.claims.language import STAND_IN, Claim, applies
 from lab.claims.read_values import Search, list_read_keys, list_searches, look_up, name_record
 from lab.core.formatting import MIB, format_number, group_pairs
