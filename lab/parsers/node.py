@@ -8,6 +8,7 @@ from typing import Any
 
 from lab.core.model import JSON, Raw
 from lab.core.old_rules import OldRule
+from lab.core.partial_text import UnknownPart
 from lab.core.version import Version
 from lab.kubernetes.node_facts import NodeFacts, parse_feature_gates, parse_node_facts
 from lab.parsers.cgroup_files import CgroupFile, parse_cgroup_files
@@ -38,6 +39,8 @@ class ObservedCgroup:
     files: Files = field(default_factory=lambda: dict.fromkeys(FILES))
     more: Mapping[str, CgroupFile] = field(default_factory=dict)
     source: RawLine = ""
+    usage_doubt: UnknownPart | None = None
+    """Why the files that show its usage are unknown."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -129,7 +132,7 @@ def detect_behaviour(raw: Raw) -> Behaviour:
     return qos.select_stored_behaviour(version.minor, pod_level, fix)
 
 
-def parse_snapshot(raw: Raw, prefix: str = "") -> NodeSnapshot:
+def parse_snapshot(raw: Raw, prefix: str = "", usage_doubt: UnknownPart | None = None) -> NodeSnapshot:
     """Parse pods and cgroups from a stage's raw output. The names of the stored files start with ``prefix``."""
     behaviour = detect_behaviour(raw)
     facts = parse_node_facts(raw["node-facts.txt"])
@@ -142,6 +145,7 @@ def parse_snapshot(raw: Raw, prefix: str = "") -> NodeSnapshot:
     extra = parse_cgroup_files(raw.get("files.txt", ""), f"{prefix}files.txt")
     for level in filter_by_kind(records, "level"):
         level["more"] = extra.get(level["path"], {})
+        level["usage_doubt"] = usage_doubt
     inside = parse_inside(raw.get(INSIDE_FILE), prefix + INSIDE_FILE)
 
     listed = {pod.name: pod for pod in all_pods if pod.is_measured}
@@ -275,7 +279,12 @@ def _parse_files(contents: Mapping[str, str | None]) -> Files:
 def _parse_cgroup(record: Record | None) -> ObservedCgroup:
     if record is None:
         return ObservedCgroup()
-    return ObservedCgroup(files=_parse_files(record["files"]), more=record["more"], source=record["source"])
+    return ObservedCgroup(
+        files=_parse_files(record["files"]),
+        more=record["more"],
+        source=record["source"],
+        usage_doubt=record["usage_doubt"],
+    )
 
 
 def _observe_container(

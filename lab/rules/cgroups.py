@@ -11,6 +11,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 
 from lab.core.model import ParseError
+from lab.core.sampled_quantities import BYTE_LISTS
 
 Files = Mapping[str, int | str | None]
 """The values of a cgroup by file name, computed or read; None if unreadable. A weight is a number, and a limit has
@@ -41,7 +42,7 @@ UNITS = {
     "memory.swap.max": Unit.BYTES,
 }
 """The files that the lab reads from every cgroup. ``node-scripts/pod_cgroups.py`` repeats their names."""
-_FILE_OF_BYTES = re.compile(r"(memory|hugetlb)_\w*(max|min|low|high|current|peak)|working_set")
+_FILE_OF_BYTES = re.compile(r"(memory|hugetlb)_\w*(max|min|low|high|current|peak)")
 _KEYS_OF_BYTES = re.compile(r"hugetlb_\w+_numa_stat|dmem_(capacity|max|min|low|current)")
 """The files in which every key counts bytes."""
 _MEMORY_STAT_BYTES = frozenset({
@@ -188,7 +189,7 @@ def counts_bytes(names: Sequence[str]) -> bool:
     """
     match names:
         case [file]:
-            return _FILE_OF_BYTES.fullmatch(file) is not None
+            return file in BYTE_LISTS or _FILE_OF_BYTES.fullmatch(file) is not None
         case ["memory_stat" | "memory_numa_stat", key, *_]:
             return key in _MEMORY_STAT_BYTES
         case ["io_stat", *_, key]:

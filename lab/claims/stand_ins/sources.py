@@ -6,6 +6,7 @@ from dataclasses import replace
 from lab.claims.named_pods import name_pod
 from lab.core.model import JSON
 from lab.core.reads import SAMPLES, Read
+from lab.core.sampled_quantities import SETTINGS_BY_LIST
 from lab.experiment.schema import to_tuple
 from lab.experiment.substitution import values
 from lab.experiment.substitution.pod_state import DEFAULT_GRACE_PERIOD_S, PodState
@@ -62,7 +63,6 @@ _VALUES_BY_EVENT = {
 }
 _USAGE_WORDS = frozenset({"current", "peak", "stat", "events", "pressure", "procs", "threads"})
 """The words in the names of the cgroup files that show what a program does, such as ``memory_current``."""
-_FILES_BY_SAMPLE = {"memory_max": "memory_max", "cpu_limit": "cpu_max"}
 _CPU_SAMPLES = ("cores", "throttled_share")
 _KILL_LISTS = ("killed", "killed_containers")
 _SHORTAGE = Read(owner="step", name="shortage")
@@ -115,7 +115,7 @@ def _rename(read: Read) -> Read:
 
 def _rename_samples(read: Read) -> Read:
     """A sampled limit is the setting in a cgroup file. Any other sample shows what a program does."""
-    file = _FILES_BY_SAMPLE.get(str(read.item))
+    file = SETTINGS_BY_LIST.get(str(read.item))
     if file is None:
         return replace(read, owner="container", name="cores" if read.item in _CPU_SAMPLES else "peak_mib", item=None)
     return replace(read, name="pod", item=file) if read.owner == "pod" else replace(read, name=file, item=None)

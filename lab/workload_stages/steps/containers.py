@@ -4,6 +4,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 
+from lab.core.partial_text import UnknownPart
 from lab.kubernetes.client.status import ContainerStatus
 from lab.parsers.node import ObservedContainer, ObservedPod
 from lab.parsers.pods import Container, ListedPod
@@ -20,6 +21,7 @@ from lab.workload_stages.pod_history.containers import (
 )
 from lab.workload_stages.pod_history.starved_containers import find_starved_containers
 from lab.workload_stages.pod_history.timeline import UNKNOWN_CONTAINER, Event, Kind, parse_time
+from lab.workload_stages.steps.late_values import check_unreported_kill
 from lab.workload_stages.steps.samples.values import NO_SAMPLES, Sampled
 
 _STATUS_PATHS = {"restarts": ("restartCount",), "ready": ("ready",), "started": ("started",)}
@@ -50,6 +52,13 @@ class StepContainer(ContainerRecord):
     logs: Sequence[ContainerLog] | None
     locate_in_status: Callable[..., RawLine] = lambda *path: ""
     samples: Sampled = NO_SAMPLES
+    unreported_kill: UnknownPart | None = None
+    """Why its status is outdated."""
+
+    @property
+    def load_doubt(self) -> UnknownPart | None:
+        """Why a kill may still come: a load of the step was unfinished."""
+        return self.observed.cgroup.usage_doubt if self.observed else None
 
     def locate(self, name: str) -> RawLine:
         """Return the line of a log that has the value, or else that of the status."""
@@ -93,6 +102,7 @@ def read_containers(
             termination=termination,
             logs=ending.logs.get(name),
             locate_in_status=partial(_locate_in_status, pod, container),
+            unreported_kill=check_unreported_kill(pod.name, status, ending.oom_kills),
         )
     return containers
 

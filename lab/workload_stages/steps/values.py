@@ -62,7 +62,26 @@ def _check_starvation(pod: PodSnapshot) -> UnknownPart | None:
 
 
 def _check_phase(pod: PodSnapshot) -> UnknownPart | None:
-    return OUTDATED_PHASE if pod.is_phase_outdated else _check_starvation(pod)
+    if pod.is_phase_outdated:
+        return _check_kills(pod) or OUTDATED_PHASE
+    return _check_starvation(pod)
+
+
+def _check_kill(container: StepContainer) -> UnknownPart | None:
+    return container.unreported_kill
+
+
+def _check_kills(pod: PodSnapshot) -> UnknownPart | None:
+    return next(filter(None, map(_check_kill, pod.containers.values())), None)
+
+
+def _check_end(container: StepContainer) -> UnknownPart | None:
+    return container.unreported_kill or (None if container.ended else container.load_doubt)
+
+
+def _add_check(field: Field[Any], check: Callable[[StepContainer], UnknownPart | None]) -> Field[Any]:
+    """Return a value of a container with a reason to be unknown that only the steps stage has."""
+    return replace(field, why_unknown=lambda container: check(container) or field.why_unknown(container))
 
 
 def _check_status(pod: PodSnapshot) -> UnknownPart | None:
@@ -251,7 +270,8 @@ COMMAND = Record[StepResult](
 )
 
 EXIT = Include[StepContainer](
-    Record([container_values.EXIT_CODE]), lambda container: container if container.termination else None
+    Record([_add_check(container_values.EXIT_CODE, _check_kill)]),
+    lambda container: container if container.termination or container.unreported_kill else None,
 )
 CONTAINER_LOGS = Include[StepContainer](LOGS, lambda container: container.logs)
 SAMPLES: Alias[Any] = declare_samples(OF_CGROUP, lambda owner: owner.samples)
@@ -259,16 +279,18 @@ CONTAINER = Record[Any](
     [
         Include(pod_values.CONTAINER, lambda container: container.observed),
         container_values.RESTARTS,
-        replace(container_values.ENDED, convert=_convert_reason),
+        replace(_add_check(container_values.ENDED, _check_end), convert=_convert_reason),
     ],
     extras=[
         EXIT,
-        container_values.READY,
+        _add_check(container_values.READY, _check_kill),
         container_values.STARTED,
         CONTAINER_LOGS,
-        replace(container_values.REASON, rule=NOT_COMPARED),
-        replace(container_values.OOM_KILLS, rule=pod_values.COUNTER),
-        replace(container_values.RUN_TIME, rule=SHUTDOWN),
+        replace(_add_check(container_values.REASON, _check_end), rule=NOT_COMPARED),
+        replace(
+            _add_check(container_values.OOM_KILLS, lambda container: container.load_doubt), rule=pod_values.COUNTER
+        ),
+        replace(_add_check(container_values.RUN_TIME, _check_kill), rule=SHUTDOWN),
         SAMPLES,
     ],
     locate=CONTAINER_TITLE,
@@ -310,7 +332,7 @@ POD = Record[PodSnapshot](
             "ready",
             lambda pod: pod.listed.status.is_ready,
             lambda pod: pod.locate("conditions"),
-            why_unknown=_check_starvation,
+            why_unknown=lambda pod: _check_kills(pod) or _check_starvation(pod),
         ),
         Include(EVENTS, lambda pod: pod.events),
         SAMPLES,

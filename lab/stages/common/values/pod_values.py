@@ -73,6 +73,7 @@ def _declare_additional_file(name: str) -> Field[ObservedCgroup]:
         lambda cgroup: cgroup.more[name].content,
         rule=_choose_rule(name),
         view=lambda cgroup: cgroup.more[name].view(),
+        why_unknown=lambda cgroup: None if _choose_rule(name) is SETTING else cgroup.usage_doubt,
     )
 
 
@@ -167,6 +168,7 @@ CONTAINER = Record[ObservedContainer](
             lambda item: item.oom_source,
             quantity=lambda item: _name_process_value(item, "oom_score"),
             rule=OOM_SCORE,
+            why_unknown=lambda item: item.cgroup.usage_doubt,
         ),
         Field("expected", lambda item: _name_files(item.expected), rule=NOT_COMPARED),
         Field("env", lambda item: item.env, quantity=lambda item: f"container {item.name}", table_order=2),
@@ -226,7 +228,13 @@ POD_ITSELF = Record[ObservedPod](
         Alias(Nested("container", CGROUP, _select_first_cgroup)),
         Alias(Field("oom_score_adj_all", _list_first_oom_score_adjs)),
         Alias(Field("oom_score_adj", lambda pod: pod.first.oom_score_adj if pod.first else None)),
-        Alias(Field("oom_score", lambda pod: pod.first.oom_score if pod.first else None)),
+        Alias(
+            Field(
+                "oom_score",
+                lambda pod: pod.first.oom_score if pod.first else None,
+                why_unknown=lambda pod: pod.cgroup.usage_doubt,
+            )
+        ),
         Field("expected", _read_expected, rule=NOT_COMPARED),
     ],
 )

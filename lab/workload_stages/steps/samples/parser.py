@@ -70,6 +70,8 @@ class StepSamples:
     cgroups: Mapping[tuple[str, str], Sequence[CgroupSample]] = field(default_factory=dict)
     starvation: Mapping[str, Starvation] = field(default_factory=dict)
     is_user_mode: bool = False
+    usage_doubt: UnknownPart | None = None
+    """Why claims cannot read the lists that are no limits."""
 
     @property
     def gap_s(self) -> float | None:

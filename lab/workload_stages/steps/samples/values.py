@@ -39,6 +39,8 @@ def _view(quantity: SampledQuantity, owner: Sampled) -> SampleList | UnknownPart
         return UnknownPart(cause, "measure again", blame=Blame.MACHINE)
     if starved := step.check_starvation(quantity, owner.pod):
         return starved
+    if step.usage_doubt and not quantity.setting:
+        return step.usage_doubt
     samples = step.cgroups.get((owner.pod, owner.container), ()) if owner.pod else step.node
     if samples and all(quantity.name in sample.absent for sample in samples):
         return NOT_YET_SAMPLED
