@@ -1,4 +1,4 @@
-"""Decide whether the result of a claim's expressions can be trusted. :func:`judge_claim` runs six checks in order."""
+"""Decide whether the result of a claim's expressions can be trusted. :func:`judge_claim` runs the checks in order."""
 
 from collections.abc import Callable, Collection, Container, Mapping, Sequence
 from dataclasses import dataclass, replace
@@ -20,6 +20,7 @@ from lab.stages.common.values.declarations import Shape
 LATER = Doubt(
     kind=DoubtKind.LATER_CLAIM, cause="the claim was written in this form after the measurement", remedy="measure again"
 )
+CPU_COUNTERS = frozenset({"cpu_stat", "cpu_stat_local", "cpu_pressure", "throttled_periods"})
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -71,12 +72,28 @@ type _Check = Callable[[Claim, Walk, Judgement, Evidence], Sequence[Doubt]]
 
 
 def judge_claim(claim: Claim, evidence: Evidence) -> Judgement:
+    """Return the verdict of a claim. One that was written after the measurement predicts nothing, so it is UNKNOWN."""
+    judgement = _run_checks(claim, evidence)
+    if claim.id not in evidence.later_claims:
+        return judgement
+    marked = replace(judgement, doubts=(*judgement.doubts, replace(LATER, withholds=False)))
+    return replace(
+        judgement,
+        verdict=Verdict.UNKNOWN,
+        reason=describe_doubts([LATER]),
+        warning="",
+        doubts=(LATER,),
+        in_hindsight=add_warning(marked, LATER.cause),
+    )
+
+
+def _run_checks(claim: Claim, evidence: Evidence) -> Judgement:
     """Evaluate a claim, and run the checks. A doubt either adds a warning, or withholds the verdict and ends them."""
     walk = Walk(claim, evidence.shape)
     judgement = language.judge(claim, evidence.cell, evidence.view, evidence.cause)
-    checks: list[_Check] = [_check_later_claim, _check_unknown_choices]
+    checks: list[_Check] = [_check_unknown_choices]
     if judgement.verdict is not Verdict.UNKNOWN:
-        checks += [_check_impossible_texts, _check_absent_pods, _check_disturbance, _check_stand_ins]
+        checks += [_check_impossible_texts, _check_counters, _check_absent_pods, _check_disturbance, _check_stand_ins]
     for check in checks:
         doubts = check(claim, walk, judgement, evidence)
         judgement = replace(judgement, doubts=(*judgement.doubts, *doubts))
@@ -93,11 +110,6 @@ def add_warning(judgement: Judgement, warning: str) -> Judgement:
         return judgement
     warnings = "; ".join(filter(None, [warning, judgement.warning]))
     return replace(judgement, warning=warnings, reason=f"warning: {warning}; {judgement.reason}")
-
-
-def _check_later_claim(claim: Claim, walk: Walk, judgement: Judgement, evidence: Evidence) -> list[Doubt]:
-    """A claim that was written after the measurement predicts nothing."""
-    return [LATER] if claim.id in evidence.later_claims else []
 
 
 def _check_unknown_choices(claim: Claim, walk: Walk, judgement: Judgement, evidence: Evidence) -> list[Doubt]:
@@ -117,6 +129,19 @@ def _check_impossible_texts(claim: Claim, walk: Walk, judgement: Judgement, evid
         evidence.measured_pods,
         lambda: evidence.containers,
     )
+
+
+def _check_counters(claim: Claim, walk: Walk, judgement: Judgement, evidence: Evidence) -> list[Doubt]:
+    """A starved node charges its waits to the pods, in counters that keep them. That can also make a claim hold."""
+    find_starvation = evidence.stage.find_starvation
+    if find_starvation is None:
+        return []
+    for read in judgement.reads:
+        counter = read.item if read.item in CPU_COUNTERS else read.name
+        if counter in CPU_COUNTERS and (starvation := find_starvation(evidence.observation, read)):
+            cause = f"{counter} is not known, because {starvation.describe()}"
+            return [Doubt(kind=DoubtKind.DISTURBANCE, cause=cause, remedy=starvation.advise())]
+    return []
 
 
 def _check_absent_pods(claim: Claim, walk: Walk, judgement: Judgement, evidence: Evidence) -> list[Doubt]:

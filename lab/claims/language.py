@@ -71,6 +71,11 @@ class Claim:
         """The SHA-256 of the id, stage and three expressions. Editing descriptive text does not change it."""
         return sha256_json({key: getattr(self, key) for key in ("id", "stage", *_EXPRESSIONS)})
 
+    @property
+    def falsify_digest(self) -> str:
+        """The SHA-256 of the id and ``falsify``, which tells a counterexample even after an edit of ``predict``."""
+        return sha256_json({"id": self.id, "falsify": self.falsify})
+
 
 def parse_claims(
     text: str, warn: Callable[[str], None] = lambda text: None, on_error: Callable[[str], None] | None = None
@@ -170,6 +175,7 @@ def judge(claim: Claim, cell: Cell, view: Mapping[str, Any] | None, problem: str
         verdict=verdict,
         reason=reason,
         claim_digest=claim.digest,
+        falsify_digest=claim.falsify_digest,
         reads=distinct,
         measured=measured,
         blame=blame,

@@ -30,7 +30,7 @@ lazy from lab.runner.estimate import check_cost, estimate_cost
 lazy from lab.runner.lab import Lab
 lazy from lab.runner.plan import Plan, new_run_id
 lazy from lab.runner.run import read_results, run_plan
-lazy from lab.runner.schedule import drop_measured, find_current
+lazy from lab.runner.schedule import drop_measured, find_decided
 lazy from lab.runner.validation import choose_distro, explain_uncommitted, require_releases, validate_settings
 
 
@@ -112,7 +112,7 @@ def _validate_search(claim: Claim, plan: Plan, lab: Lab) -> None:
     validate_settings(plan, lab)
     # The user typed only the two ends, and the search skips most of the others.
     ends = (plan.cells[0], plan.cells[-1])
-    require_releases(drop_measured(replace(plan, cells=ends), find_current(plan, lab)), lab)
+    require_releases(drop_measured(replace(plan, cells=ends), find_decided(plan, lab)), lab)
     for cell in plan.cells:
         if not applies(claim, cell):
             raise UsageError(f"claim {claim.id} does not apply to {cell.label}: its `when` must hold on every release")
@@ -128,7 +128,7 @@ class _Judge:
         self._plan = plan
         self._lab = lab
         self._max_cost = max_cost
-        self._reusable = find_current(plan, lab)
+        self._reusable = find_decided(plan, lab)
         self._measured: list[Cell] = []
         self._judged: dict[Cell, Pool] = {}
 

@@ -7,13 +7,15 @@ from lab.core.markdown import strip_markup
 from lab.report.analysis import Analysis
 from lab.report.article import reproduction
 from lab.report.article_claims import describe_other_pods
-from lab.report.attempts import describe_folders, describe_left_out
+from lab.report.attempts import advise_on_attempts, describe_folders, describe_left_out
+from lab.report.counterexamples import MOVE_THEM_OUT, describe_counterexamples
 from lab.report.ending.effects import build_effects_tables
 from lab.report.ending.news import News
 from lab.report.ending.tables import build_verdicts_table
 from lab.report.kinds import describe_further_kinds
 from lab.report.opening import format_opening
 from lab.report.versions import explain_gates
+from lab.results.grid import ResultGrid
 from lab.results.pool import Pool
 from lab.results.reading import Reading
 from lab.terminal import console
@@ -53,7 +55,14 @@ def show_answer(analysis: Analysis, news: News, *, with_held: bool, with_values:
 
 def describe_attempts(results: Sequence[Pool]) -> list[str]:
     """Return the lines about the attempts that are left out, and about those that keep a claim from passing."""
-    return [strip_markup(text) for text in (*describe_left_out(results), *describe_folders(results, locate))]
+    lines = [*describe_left_out(results), *describe_folders(results, locate), *advise_on_attempts(results)]
+    return list(map(strip_markup, lines))
+
+
+def describe_uncounted(grid: ResultGrid[Reading]) -> list[str]:
+    """Return the lines about the falsifications that do not count."""
+    lines = list(map(strip_markup, describe_counterexamples(grid, locate)))
+    return [*lines, MOVE_THEM_OUT] if lines else []
 
 
 def locate(attempt: Reading) -> str:

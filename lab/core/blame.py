@@ -4,13 +4,17 @@ import enum
 
 
 class Blame(enum.Enum):
-    """The cause of an UNKNOWN verdict or of a failed stage. Each value is a clause for reports."""
+    """The cause of an UNKNOWN verdict or a failed stage, or why another verdict is left out.
+
+    Each value is a clause for reports.
+    """
 
     PODS = "the pods or the claim can have caused it"
     UNFINISHED_STEP = "a step did not finish on a node that had enough CPU time"
     LATER_CLAIM = "the claim was written later"
     ENDED_DOUBT = "today's files end the doubt about a stand-in"
     MACHINE = "the machine was busy or paused"
+    STARVED = "only a starved node gave that result"
     CONNECTION = "the node or the connection to it failed"
     LAB = "the lab could not take the measurement"
 

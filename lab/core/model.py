@@ -361,6 +361,7 @@ class Judgement:
     verdict: Verdict
     reason: str
     claim_digest: str
+    falsify_digest: str = field(default="", compare=False)
     warning: str = ""
     doubts: tuple[Doubt, ...] = ()
     reads: tuple[Read, ...] = field(default=(), compare=False)
@@ -369,6 +370,13 @@ class Judgement:
     """Those values as the end of a sentence, such as ``; found pods.web.phase='Running'``."""
     blame: Blame | None = field(default=None, compare=False)
     """Who can have made the verdict UNKNOWN. If a value is missing, :mod:`lab.results.blame` fills that in."""
+    in_hindsight: Judgement | None = field(default=None, compare=False)
+    """If the verdict is UNKNOWN because the claim was written after the attempt, the judgement apart from that."""
+
+    @property
+    def is_later(self) -> bool:
+        """Whether the claim was written in this form after the attempt."""
+        return any(doubt.kind is DoubtKind.LATER_CLAIM for doubt in self.doubts)
 
     @property
     def counts(self) -> bool:

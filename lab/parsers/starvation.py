@@ -246,6 +246,21 @@ class Waits:
         """Return the evidence that work outside the node starved it during a period, if there is any."""
         return self._find_seen_outside(start_s, end_s) or self._find_unsampled_outside(start_s, end_s)
 
+    def find_other_work(self, start_s: float, end_s: float) -> Starvation | None:
+        """Return the evidence that samples show other work or steal time to have starved the node during a period.
+
+        Unlike :meth:`find_outside`, it ignores missing samples, and a machine that has too few CPUs for the node.
+        """
+        seen = self._find_seen_outside(start_s, end_s)
+        is_alone = seen and seen.cause is Bottleneck.MACHINE and seen.other_cores < LEAST_OTHER_CORES
+        return None if is_alone else seen
+
+    @property
+    def sampled_period(self) -> tuple[float, float]:
+        """The times of the first and the last sample."""
+        times = self.machine_times or self.node_times or (0.0,)
+        return times[0], times[-1]
+
     def find_for_program(self, start_s: float, end_s: float, uid: str) -> Starvation | None:
         """Return the evidence that the programs of a pod lacked CPU time during a period."""
         return self._find_seen_for_program(start_s, end_s, uid) or self._find_unsampled(start_s, end_s)

@@ -103,9 +103,11 @@ class Job:
         return is_newer or not list_other_causes(reading, served, self.lab.experiment)
 
     def plan_rest(self) -> Plan:
-        """Return the plan of the stages that are not finished, or of which a starved node left values unknown."""
-        finished = {reading.stage for reading in self.list_finished() if not withholds_values(reading.members[0])}
+        """Return the plan of the stages that are not finished, or whose verdicts or values a starved node left open."""
+        results = self.list_finished()
+        finished = {result.stage for result in results if not withholds_values(result.members[0])}
         if self.purpose is Purpose.CLAIMS:
+            finished -= {result.stage for result in results if result.is_unconfirmed}
             # No further attempt ends an UNKNOWN that counts.
             failed = [standing for standing in assess_plan(self.plan, self.lab) if standing.state is State.FAILED]
             finished |= {standing.stage for standing in failed if not standing.needs_run}

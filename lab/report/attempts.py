@@ -1,18 +1,22 @@
 """Say on which attempts the verdicts and the tables rest: how many count, which are left out, and where they are."""
 
+import textwrap
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 
 from lab.core.blame import Blame
 from lab.core.formatting import count, group_pairs, join_with_and
+from lab.core.markdown import protect
 from lab.core.model import Judgement, Verdict
 from lab.report.versions import join_names, name_exactly
 from lab.results.pool import Pool
 from lab.results.reading import Reading
 
 MAX_FOLDERS = 3
+MAX_PROBLEM_CHARS = 200
 MORE_TIME = "If a step only needs more time, raise its `deadline_s`."
 STILL_COUNTS = "An attempt counts until you move its folder out of the results."
+STARVED_AGAIN = "The node was starved again, so only a quieter machine can confirm that result."
 _NO_PASS = (Verdict.FALSIFIED, Verdict.UNKNOWN)
 
 Locate = Callable[[Reading], str]
@@ -75,13 +79,37 @@ def describe_folders(results: Sequence[Pool], locate: Locate = locate_in_results
         named = {attempt.path for claim in result.tallies for attempt in list_deciding(result, claim)}
         if failed := [attempt for attempt in _list_failed(result) if attempt.path not in named]:
             lines.append(f"The stage `{result.stage}` failed in {name_folders(failed, locate)}.")
-    blames = {attempt.blame for result in results for attempt in _list_failed(result)}
-    advice = f"{MORE_TIME} {STILL_COUNTS}" if Blame.UNFINISHED_STEP in blames else STILL_COUNTS
-    return [*lines, advice] if lines else []
+            if result.has_unconfirmed_failure and (starvation := failed[0].starvation):
+                lines[-1] += f" That is not confirmed, because {starvation.describe()}."
+    failures = [attempt for result in results for attempt in _list_failed(result) if not attempt.starvation]
+    return [*lines, MORE_TIME] if any(attempt.blame is Blame.UNFINISHED_STEP for attempt in failures) else lines
+
+
+def advise_on_attempts(results: Sequence[Pool]) -> list[str]:
+    """Tell the author what can end a verdict that is no pass. The readers of a report are not told."""
+    lines = []
+    own = [result for result in results if _can_be_moved(result)]
+    if any(map(_has_confirmed_failure, own)):
+        lines.append(STILL_COUNTS)
+    if any(map(_was_starved_again, own)):
+        lines.append(STARVED_AGAIN)
+    return lines
+
+
+def _has_confirmed_failure(result: Pool) -> bool:
+    """Return whether a quiet attempt has failed, or keeps a claim from passing."""
+    deciding = [attempt for claim in result.tallies for attempt in list_deciding(result, claim)]
+    return not all(attempt.starvation for attempt in (*deciding, *result.failed))
+
+
+def _was_starved_again(result: Pool) -> bool:
+    """Return whether an unconfirmed result has outlasted a further run, whose node was starved too."""
+    runs = {attempt.run_id for attempt in result.members if attempt.starvation}
+    return result.is_unconfirmed and len(runs) > 1 and result.members[0].starvation is not None
 
 
 def _list_failed(result: Pool) -> list[Reading]:
-    return [attempt for attempt in result.members if attempt.problem and attempt.counts and _can_be_moved(result)]
+    return result.failed if _can_be_moved(result) else []
 
 
 def describe_left_out(results: Sequence[Pool]) -> list[str]:
@@ -100,10 +128,11 @@ def _describe_left_out(result: Pool) -> Iterator[str]:
         scope = "" if len(claims) == len(counts) else f" for {', '.join(claims)}"
         yield f"{number} of {len(result.members)} attempts of `{result.stage}`{scope}, because {blame.value}"
     named = {blame for (blame, _), _ in pairs}
-    for cause, number in Counter(attempt.blame for attempt in result.members if not attempt.counts).items():
-        if cause and cause not in named:
-            attempts = f"{number} of {len(result.members)} attempts"
-            yield f"the failure of `{result.stage}` in {attempts}, because {cause.value}"
+    failures = [((attempt.blame, attempt.problem), attempt) for attempt in result.members if not attempt.counts]
+    for (cause, problem), failed in group_pairs(failures).items():
+        error = protect(textwrap.shorten(problem, MAX_PROBLEM_CHARS).rstrip("."))
+        because = f", because {cause.value}" if cause and cause not in named else ""
+        yield f"the failure of `{result.stage}` in {name_folders(failed)}{because}: {error}"
 
 
 def describe_shown(results: Sequence[Pool], locate: Locate = locate_in_results, subject: str = "values") -> list[str]:

@@ -5,10 +5,8 @@
 
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
-from functools import partial
 
-from lab.claims import history, ranges
-from lab.results.earlier.claim_ranges import list_earlier_ranges
+from lab.claims import history
 from lab.results.earlier.migration import PriorClaims, find_prior_claims, store_prior_claims
 from lab.results.store import Attempt, Store
 
@@ -19,7 +17,7 @@ class Offer:
 
     ``is_new`` is False if the local folder already has the attempt. ``prior`` lists the predictions that CLAIM.md
     already had before the attempt. ``attempt.is_counted`` is False if the summary will ignore the attempt, for
-    example because a prediction was written only afterwards.
+    example because CLAIM.md is not committed.
     """
 
     attempt: Attempt
@@ -40,7 +38,7 @@ def plan_import(attempts: Iterable[Attempt], known: Sequence[Attempt], claims: h
     offers = []
     for original in attempts:
         prior = find_prior_claims(original, claims)
-        attempt = _validate(original, claims, prior)
+        attempt = _validate(original, claims)
         is_new = attempt.measurement not in (valid if attempt.is_counted else seen)
         offers.append(Offer(attempt=attempt, prior=prior, is_new=is_new))
         seen.add(attempt.measurement)
@@ -63,13 +61,6 @@ def store_offers(offers: Iterable[Offer], store: Store, run_id: str = "") -> lis
     return stored
 
 
-def _validate(attempt: Attempt, claims: history.ClaimFile, prior: PriorClaims) -> Attempt:
-    list_earlier = partial(list_earlier_ranges, attempt, claims)
-    later = ranges.find_later(claims, attempt.stage, attempt.cell, prior.digests, list_earlier)
-    names = [claim.id for claim in later]
-    reasons = []
-    if names:
-        subject = f"claim {names[0]} is" if len(names) == 1 else f"the claims {', '.join(names)} are"
-        reasons.append(f"{subject} not known to predate the measurement in this form")
-    reasons += [*claims.exclusion_reasons, *attempt.environment.invalid_reasons]
+def _validate(attempt: Attempt, claims: history.ClaimFile) -> Attempt:
+    reasons = [*claims.exclusion_reasons, *attempt.environment.invalid_reasons]
     return replace(attempt, is_counted=not (attempt.quick or reasons), exclusion_reasons=tuple(reasons))

@@ -1,21 +1,27 @@
-"""Combine the verdicts of all attempts that have measured the same thing. A counterexample does not expire.
+"""Combine the verdicts of all attempts that have measured the same thing. That of a quiet node never expires.
 
 For each claim, the worst verdict that counts wins: FALSIFIED, UNKNOWN, MISSED, HELD. An UNKNOWN counts only if the pods
 may have caused it, as :class:`lab.core.blame.Blame` tells. For example:
 
-=================================  =========================================
-Attempts                           Verdict
-=================================  =========================================
-FALSIFIED, HELD, HELD              falsified in 1 of 3
-HELD, a step timed out             unknown in 1 of 2
-HELD, the node was starved         held in 1 of 1, and one attempt left out
-the node was starved               unknown, and ``--missing`` measures again
-=================================  =========================================
+==================================  ==========================================
+Attempts                            Verdict
+==================================  ==========================================
+FALSIFIED, HELD, HELD               falsified in 1 of 3
+HELD, a step timed out              unknown in 1 of 2
+HELD, the connection was lost       held in 1 of 1, and one attempt left out
+the connection was lost             unknown, and ``--missing`` measures again
+FALSIFIED on a starved node         falsified, and ``--missing`` measures again
+the same, and HELD on a quiet node  held in 1 of 1, and the other is named
+==================================  ==========================================
+
+Nobody can list all values that a starved node distorts. So its verdicts other than HELD, and its failure, are
+*unconfirmed* until a quiet attempt has judged the claim. From then on, they count only if a quiet attempt agrees.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
+from lab.claims.checks import add_warning
 from lab.core.blame import Blame
 from lab.core.formatting import group_pairs
 from lab.core.model import Cell, Judgement, Verdict
@@ -37,6 +43,11 @@ class Tally:
     """Those of the ``counted`` attempts that have the ``verdict``."""
     left_out: tuple[Blame, ...]
     """For each of the other attempts, why its verdict does not count."""
+
+    @property
+    def is_unconfirmed(self) -> bool:
+        """Whether the claim did not hold, and only starved nodes gave that verdict."""
+        return self.verdict is not Verdict.HELD and _are_all_starved(self.deciding)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -68,6 +79,24 @@ class Pool(Verdicts):
         """Whether the attempts ship with the lab."""
         return self.shown.is_reference
 
+    @property
+    def failed(self) -> list[Reading]:
+        """The members whose failure counts."""
+        return [member for member in self.members if member.problem and member.counts]
+
+    @property
+    def has_unconfirmed_failure(self) -> bool:
+        return _are_all_starved(self.failed)
+
+    @property
+    def is_unconfirmed(self) -> bool:
+        """Whether a verdict or the failure of the stage rests on starved nodes alone."""
+        return self.has_unconfirmed_failure or any(tally.is_unconfirmed for tally in self.tallies.values())
+
+
+def _are_all_starved(attempts: Sequence[Reading]) -> bool:
+    return bool(attempts) and all(attempt.starvation for attempt in attempts)
+
 
 def get_worst(verdicts: Iterable[Verdict]) -> Verdict | None:
     return min(verdicts, key=WORST_FIRST.index, default=None)
@@ -79,6 +108,9 @@ def pool(readings: Iterable[Reading], head: Attempt | None = None) -> Pool:
     The attempt that reports show has the ``--reps`` and ``--order`` of ``head``, which by default is the newest.
     """
     members = drop_copies(sorted(readings, key=rank))
+    quiet = [member for member in members if not member.starvation]
+    members = _admit_later_claims([_overrule(member, quiet) for member in members])
+    members = [_overrule(member, quiet) for member in members]
     head = head or members[0]
     shown = _choose_shown([member for member in members if _has_same_flags(member, head)])
     by_claim = group_pairs((entry.claim, (member, entry)) for member in members for entry in member.judgements)
@@ -97,6 +129,43 @@ def pool_run(readings: Iterable[Reading]) -> list[Pool]:
     return [pool(same) for same in group_pairs((get_choice_key(member), member) for member in readings).values()]
 
 
+def _overrule(attempt: Reading, quiet: Sequence[Reading]) -> Reading:
+    """Leave out the verdicts and the failure of a starved attempt that the ``quiet`` attempts have not repeated."""
+    if not attempt.starvation:
+        return attempt
+    seen = group_pairs((entry.claim, entry.verdict) for other in quiet for entry in other.judgements if entry.counts)
+    judgements = tuple(
+        replace(entry, blame=Blame.STARVED) if _is_overruled(entry, seen.get(entry.claim, ())) else entry
+        for entry in attempt.judgements
+    )
+    ended = [other for other in quiet if other.counts]
+    is_overruled = attempt.problem and attempt.counts and ended and not any(other.problem for other in ended)
+    return replace(attempt, judgements=judgements, blame=Blame.STARVED if is_overruled else attempt.blame)
+
+
+def _is_overruled(starved: Judgement, quiet: Sequence[Verdict]) -> bool:
+    """A quiet UNKNOWN says nothing against a FALSIFIED or a MISSED."""
+    if not starved.counts or starved.verdict in (Verdict.HELD, *quiet):
+        return False
+    return any(verdict is not Verdict.UNKNOWN for verdict in quiet)
+
+
+def _admit_later_claims(attempts: Sequence[Reading]) -> list[Reading]:
+    """Count the passes of a later claim too while an earlier attempt falsifies it, as in ``falsified in 1 of 4``."""
+    later = [entry for attempt in attempts for entry in attempt.judgements if entry.is_later and entry.counts]
+    falsified = {entry.claim for entry in later if entry.verdict is Verdict.FALSIFIED}
+    if not falsified:
+        return list(attempts)
+
+    def admit(entry: Judgement) -> Judgement:
+        hindsight = entry.in_hindsight
+        if hindsight and entry.claim in falsified and hindsight.verdict in (Verdict.HELD, Verdict.MISSED):
+            return replace(hindsight, blame=None)
+        return entry
+
+    return [replace(attempt, judgements=tuple(map(admit, attempt.judgements))) for attempt in attempts]
+
+
 def _has_same_flags(attempt: Reading, other: Attempt) -> bool:
     return all(attempt.stamp.inputs.get(name) == other.stamp.inputs.get(name) for name in FLAG_BY_INPUT)
 
@@ -104,7 +173,8 @@ def _has_same_flags(attempt: Reading, other: Attempt) -> bool:
 def _choose_shown(attempts: Sequence[Reading]) -> Reading:
     falsifying = [attempt for attempt in attempts if attempt.falsifies]
     complete = [attempt for attempt in attempts if attempt.is_complete]
-    return (falsifying or complete or attempts)[0]
+    counted = [attempt for attempt in complete if all(judgement.counts for judgement in attempt.judgements)]
+    return (falsifying or counted or complete or attempts)[0]
 
 
 def _combine(verdicts: Sequence[tuple[Reading, Judgement]], shown: Reading) -> tuple[Judgement, Tally]:
@@ -113,13 +183,17 @@ def _combine(verdicts: Sequence[tuple[Reading, Judgement]], shown: Reading) -> t
     worst = get_worst(judgement.verdict for _, judgement in counted)
     deciding = [(attempt, judgement) for attempt, judgement in counted if judgement.verdict is worst]
     # No warning may get lost. Otherwise, the reason quotes the values that the tables show.
-    _, chosen = min(deciding, key=lambda pair: (not pair[1].warning, pair[0] is not shown), default=verdicts[0])
+    predicted = [pair for pair in deciding if not pair[1].is_later]
+    candidates = predicted or deciding
+    source, chosen = min(candidates, key=lambda pair: (not pair[1].warning, pair[0] is not shown), default=verdicts[0])
     tally = Tally(
         verdict=chosen.verdict,
         counted=tuple(attempt for attempt, _ in counted),
         deciding=tuple(attempt for attempt, _ in deciding),
         left_out=tuple(judgement.blame for _, judgement in verdicts if judgement.blame and not judgement.counts),
     )
+    if tally.is_unconfirmed and source.starvation:
+        chosen = add_warning(chosen, f"not confirmed, because {source.starvation.describe()}")
     return chosen, tally
 
 

@@ -11,14 +11,16 @@ from typing import Any
 from lab.claims import history, ranges
 from lab.claims.judge import judge
 from lab.core.blame import Blame
-from lab.core.model import EXIT_UNKNOWN, Judgement, Verdict, combine_exit_codes, get_exit_code
+from lab.core.model import EXIT_UNKNOWN, Judgement, Raw, Verdict, combine_exit_codes, get_exit_code
+from lab.core.old_rules import OldRule
+from lab.core.reads import Read
 from lab.experiment.model import Experiment
-from lab.parsers.starvation import PROVIDER
+from lab.parsers.starvation import PROVIDER, Starvation
 from lab.results.blame import Inquiry
 from lab.results.earlier.claim_ranges import list_earlier_ranges
 from lab.results.earlier.migration import find_prior_claims
 from lab.results.earlier.old_rules import add_caveats, read_with_rules
-from lab.results.identity.stored import read_unedited
+from lab.results.identity.stored import compare_with_today, identify, read_unedited
 from lab.results.stand_ins import find_ended_doubts, find_written, plan_edited
 from lab.results.store import Attempt
 from lab.stages import by_name
@@ -77,6 +79,8 @@ class Reading(Attempt, Verdicts):
     """Who can have caused the ``problem``."""
     decided_effects: frozenset[str] = frozenset()
     decided_usage: frozenset[str] = frozenset()
+    starvation: Starvation | None = None
+    """The evidence that other work or steal time starved the node in any step or window. Otherwise it was quiet."""
 
     @property
     def counts(self) -> bool:
@@ -85,13 +89,13 @@ class Reading(Attempt, Verdicts):
 
     @property
     def falsifies(self) -> bool:
-        return any(judgement.verdict is Verdict.FALSIFIED for judgement in self.judgements)
+        return any(judgement.verdict is Verdict.FALSIFIED and judgement.counts for judgement in self.judgements)
 
 
 def read(attempt: Attempt, claims: history.ClaimFile, experiment: Experiment | None = None) -> Reading:
     """Parse an attempt, and judge the claims in CLAIM.md against it.
 
-    A claim that was written after the attempt started gets the verdict UNKNOWN, unless the run used ``--quick``.
+    A claim that was written after the attempt started is FALSIFIED or UNKNOWN, unless the run used ``--quick``.
     ``experiment`` has the current files, which tell what an earlier release has not recorded.
     """
     stored = {field.name: getattr(attempt, field.name) for field in fields(Attempt)}
@@ -116,6 +120,11 @@ def read(attempt: Attempt, claims: history.ClaimFile, experiment: Experiment | N
     judged = judge_raw(raw)
     inquiry = Inquiry(stage=stage, raw=raw, judged=judged, ended=find_ended_doubts(attempt.stage, judged, experiment))
     judgements = add_caveats(judged.judgements, raw, claims.text, judge_raw)
+    if later and experiment and _has_todays_method(attempt, raw, experiment):
+        judgements = tuple(map(_admit_counterexample, judgements))
+    starvation = None
+    if stage.find_starvation and judged.observation is not None:
+        starvation = stage.find_starvation(judged.observation, Read())
     return Reading(
         **stored,
         decided_effects=judged.decided_effects,
@@ -126,8 +135,23 @@ def read(attempt: Attempt, claims: history.ClaimFile, experiment: Experiment | N
         blame=inquiry.failure if judged.problem else None,
         judgements=tuple(replace(entry, blame=inquiry.blame_verdict(entry)) for entry in judgements),
         cause=judged.cause,
+        starvation=starvation,
         claims_assumed=bool(is_assumed and judged.judgements),
     )
+
+
+def _has_todays_method(attempt: Attempt, raw: Raw, experiment: Experiment) -> bool:
+    """Return whether the lab measures and reads the stage as it did then, so that a later claim means those values."""
+    identity = identify(attempt, experiment)
+    if identity.experiment_error or any(rule in raw for rule in OldRule):
+        return False
+    return not compare_with_today(attempt, identity, experiment).release
+
+
+def _admit_counterexample(judgement: Judgement) -> Judgement:
+    """A claim cannot pass on an earlier attempt, but it can be falsified by one."""
+    hindsight = judgement.in_hindsight
+    return hindsight if hindsight and hindsight.verdict is Verdict.FALSIFIED else judgement
 
 
 def read_all(

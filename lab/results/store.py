@@ -45,6 +45,8 @@ SOURCES = "sources"
 """The key in ``Attempt.extra`` for the hash of the experiment's ``manifests/``."""
 ARCHIVES = "archives"
 """The key in ``Attempt.extra`` for the size and modification time of each image archive; absent before lab 0.22."""
+FALSIFY_DIGESTS = "falsify_digests"
+"""The key in ``Attempt.extra`` for the ``falsify_digest`` of each claim about its stage; absent before lab 0.23."""
 REVISION = "revision"
 """The key in ``Attempt.extra`` for a counter of the lab's changes, which the ``version`` of each stage has replaced."""
 FROZEN_REVISION = 16

@@ -68,7 +68,13 @@ def find_current(plan: Plan, lab: Lab) -> list[Pool]:
     because a difference in method could be mistaken for a difference between Kubernetes versions.
     """
     standings = assess_plan(plan, lab, with_reference=True)
-    return list_reusable([standing for standing in standings if standing.state is State.CURRENT])
+    return [standing.attempt for standing in standings if standing.attempt and standing.state is State.CURRENT]
+
+
+def find_decided(plan: Plan, lab: Lab) -> list[Pool]:
+    """Return the current results that are confirmed, and the user's UNKNOWN ones that no further attempt can end."""
+    results = list_reusable(assess_plan(plan, lab, with_reference=True))
+    return [result for result in results if result.is_complete or not result.is_reference]
 
 
 def drop_measured(plan: Plan, reused: Sequence[Pool]) -> Plan:

@@ -82,4 +82,5 @@ def select_stored(lab):
 
 
 def list_places(attempts):
-    return [attempt.place for attempt in attempts]
+    """Of a pool, name the attempt that is shown."""
+    return [getattr(attempt, "shown", attempt).place for attempt in attempts]

@@ -213,7 +213,7 @@ class RunReport:
     def _describe_summary(
         self, analyses: Sequence[Analysis], grid: ResultGrid[Reading], readings: Sequence[Pool]
     ) -> None:
-        for text in describe_omissions(grid):
+        for text in (*closing.describe_uncounted(grid), *describe_omissions(grid)):
             self._say(text)
         superseded = [analysis for analysis in analyses if analysis.group.is_superseded]
         if superseded and self._is_brief():

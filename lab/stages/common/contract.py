@@ -24,6 +24,8 @@ if TYPE_CHECKING:
     from matplotlib.axes import Axes
     from matplotlib.figure import Figure
 
+    from lab.core.reads import Read
+    from lab.parsers.starvation import Starvation
     from lab.stages.common.collecting.context import StageContext
 
 
@@ -170,6 +172,11 @@ class Stage[ObservationT = Any](StagePods):
     """Returns estimates of what the stage would have measured without a disturbance such as CPU steal time.
 
     The claims in CLAIM.md are checked on those estimates too. The function returns None if there was no disturbance.
+    """
+    find_starvation: Callable[[ObservationT, Read], Starvation | None] | None = None
+    """Returns the evidence that other work starved the node in the step or window of a value, or in an earlier one.
+
+    Only a stage whose values may depend on the node's speed has it. :mod:`lab.results.pool` says what follows.
     """
 
     # Scheduling: when and where the stage runs, and whether it has to run again.

@@ -1,7 +1,7 @@
 """Parse the raw output of the steps stage: the response to every step and the snapshot after it."""
 
 import json
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
 from lab.claims.judge import VALID_STEPS
@@ -9,6 +9,7 @@ from lab.core.formatting import count
 from lab.core.model import JSON, Raw
 from lab.core.old_rules import OldRule
 from lab.core.partial_text import TextReader, UnknownPart
+from lab.core.reads import Read
 from lab.experiment.schema import ACTIONS, to_tuple
 from lab.kubernetes.node_facts import parse_kubelet_version
 from lab.parsers import inside
@@ -226,6 +227,15 @@ class StepResults:
     has_slow_images: bool = False
     """Whether real images ran under User-Mode Linux."""
     engine: Engine = field(default_factory=Engine)
+    starvations: Mapping[str, Starvation] = frozendict()
+    """For each step that other work or steal time has starved, the evidence."""
+
+    def find_starvation(self, read: Read) -> Starvation | None:
+        """Return the evidence that other work starved the node in the step of a value, or in an earlier one."""
+        for name in self.steps:
+            if name in self.starvations or name == read.step:
+                return self.starvations.get(name)
+        return None
 
     def explain_unseen_pressure(self) -> str:
         """Say why the kubelet saw no shortage under a ``press``; empty if there is no such step."""
@@ -271,7 +281,22 @@ def parse(raw: Raw) -> StepResults:
         steps[str(step["name"])] = result
     has_real_images = any(name.endswith(container_logs.LOGS_FILE) for name in raw)
     has_slow_images = has_real_images and engine.is_user_mode
-    return StepResults(steps=steps, has_slow_images=has_slow_images, engine=engine)
+    starvations = _find_starvations(steps.values(), waits)
+    return StepResults(steps=steps, has_slow_images=has_slow_images, engine=engine, starvations=starvations)
+
+
+def _find_starvations(steps: Iterable[StepResult], waits: Waits) -> dict[str, Starvation]:
+    """A step lasts from the previous snapshot to its own. One that has none lasts until the samples end."""
+    start_s, last_s = waits.sampled_period
+    starvations = {}
+    for step in steps:
+        end_s = step.snapshot.time_s if step.snapshot else last_s
+        starts_s = [start_s, end_s - step.duration_s] if step.snapshot and step.duration_s else [start_s]
+        for from_s in starts_s:
+            if starvation := waits.find_other_work(from_s, end_s):
+                starvations[step.name] = starvation
+        start_s = end_s
+    return starvations
 
 
 def _describe_lost_step(step: JSON, number: int, valid_steps: int, waits: Waits) -> StepResult:

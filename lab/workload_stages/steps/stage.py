@@ -216,6 +216,7 @@ STAGE = Stage(
     has_chart_file=False,
     sampling=Sampling(is_present=samples_chart.has_samples, list_values=export.iter_rows, draw=samples_chart.draw),
     explain_missing=StepResults.explain_unseen_pressure,
+    find_starvation=StepResults.find_starvation,
     is_final=lambda results: bool(results.explain_unseen_pressure()),
     format_upgrades=format_upgrade_table,
 )

@@ -4,6 +4,7 @@ import enum
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
+from lab.core.reads import Read
 from lab.kubernetes.client.status import Status
 from lab.manifest.workloads import Object, list_containers, list_mappings
 from lab.parsers.events import Hook, Probe
@@ -270,3 +271,9 @@ class Watched:
     has_services: bool = False
     watched_s: float = 0.0
     """How long the longest window really lasted, including the start of its pods."""
+    starvations: Mapping[str, Starvation] = frozendict()
+    """By pod, the evidence that other work or steal time starved the node in its last window or an earlier one."""
+
+    def find_starvation(self, read: Read) -> Starvation | None:
+        """Return that evidence for the pod of a value."""
+        return next((starvation for pod, starvation in self.starvations.items() if read.may_be_of(pod)), None)

@@ -62,6 +62,8 @@ def parse(raw: Raw) -> Watched:
     waits = Waits.from_raw(raw)
     has_services = plan.get("services", False)
     runs: dict[int, dict[str, WatchedPod]] = {}
+    starvation = None
+    starvations: dict[str, Starvation] = {}
     for number, entry in enumerate(plan["windows"], start=1):
         run = runs.setdefault(entry["repetition"], {})
         window = None
@@ -70,6 +72,9 @@ def parse(raw: Raw) -> Watched:
             watched_s = max(watched_s, window.duration_s)
             if window.load:
                 loads.append(window.load)
+            starvation = starvation or window.find_other_work()
+        if starvation:
+            starvations |= dict.fromkeys(entry["pods"], starvation)
         for name in entry["pods"]:
             containers = dict.fromkeys(plan["containers"][name], WatchedContainer())
             if window is None:
@@ -88,6 +93,7 @@ def parse(raw: Raw) -> Watched:
         loads=loads,
         has_services=has_services,
         watched_s=watched_s,
+        starvations=starvations,
     )
 
 
@@ -154,6 +160,9 @@ class _Window:
             if not _has_run_throughout(next((pod for pod in listed if pod.name == neighbour), None)):
                 self._invalid.append("the neighbour did not run throughout")
         self._engine = Engine.from_raw(raw)
+
+    def find_other_work(self) -> Starvation | None:
+        return self._waits.find_other_work(self.start_s, self.end_s)
 
     def read_pod(self, name: str, has_services: bool) -> WatchedPod:
         pod = self.pods[name]

@@ -250,6 +250,7 @@ STAGE: Stage = Stage(
     tables=tables,
     notes=notes,
     explain_missing=explain_missing,
+    find_starvation=Watched.find_starvation,
     is_final=is_undisturbed,
     configure=_configure,
 )

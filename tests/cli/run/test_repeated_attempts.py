@@ -9,8 +9,12 @@ from xml.etree import ElementTree
 import pytest
 
 from lab import stages
+from lab.claims import history
+from lab.claims.checks import add_warning
 from lab.cli.main import main
 from lab.core.model import EXIT_FALSIFIED, EXIT_OK, EXIT_UNKNOWN, WaitTimeout
+from lab.results.pool import pool
+from lab.results.reading import read_all
 from lab.results.store import Store
 from lab.stages.common.other_work.load_log import LoadLog
 from tests.conftest import ROOT
@@ -18,6 +22,7 @@ from tests.helpers.load import format_load, sample_machine
 
 CAPTURE = ROOT / "tests/data/captures/substituted"
 RAW = {path.name: path.read_text() for path in CAPTURE.glob("results/*/steps/0001/raw/*")}
+START_END_S = int(json.loads(RAW["1-cgroups.jsonl"].partition("\n")[0])["t"])
 STEPS = [
     {"name": "start", "apply": ["server", "unhealthy"]},
     {"name": "race", "exec": {"node": True, "command": "race"}},
@@ -57,12 +62,16 @@ class Outcome:
     exit_code: int = 0
     hangs: bool = False
     is_starved: bool = False
+    """Whether the node was starved when the stage ended."""
+    starts_starved: bool = False
+    """Whether it was starved only in the first step."""
 
 
 SUCCESS = Outcome()
 FAILURE = Outcome("failure", 1)
 TIMEOUT = Outcome(hangs=True)
 STARVED = Outcome(hangs=True, is_starved=True)
+SLOW_FAILURE = replace(FAILURE, starts_starved=True)
 
 
 class Session:
@@ -86,6 +95,8 @@ class Session:
                 ctx.save(f"2-{name.removeprefix('1-')}", text)
 
     def format_load(self):
+        if self.outcome.starts_starved:
+            return format_load(sample_machine(START_END_S - 30, START_END_S + 90, lambda time_s: time_s < START_END_S))
         return format_load(sample_machine(0, 60, lambda time_s: self.outcome.is_starved))
 
     def lab(self, *arguments, code=EXIT_OK):
@@ -143,6 +154,8 @@ def test_a_claim_that_is_true_in_every_second_run_stays_falsified(session):
     _, failed, _ = session.folders
     assert "race on v1.37.1: HELD in this run, but FALSIFIED in 1 of 3 with the earlier attempts." in ending
     assert f"Falsified in results/{failed}: race." in ending
+    assert "until you move its folder" in ending
+    assert "move its folder" not in session.summary
     assert "The race ends with" not in ending + session.summary
     assert "❌ falsified in 1 of 3" in session.summary
     assert "❌ success (2 of 3) or failure (1 of 3)" in session.summary
@@ -207,7 +220,9 @@ def test_a_step_that_no_claim_reads_fails_the_stage_by_the_same_rule(session, ou
 
     assert "held in 2 of 2" in ending
     assert (f"The stage steps failed in results/{session.folders[0]}" in ending) == (outcome is TIMEOUT)
-    assert ("Left out on v1.37.1: the failure of steps in 1 of 2 attempts" in ending) == (outcome is STARVED)
+    assert (f"Left out on v1.37.1: the failure of steps in {session.folders[0]}, because the machine" in ending) == (
+        outcome is STARVED
+    )
 
 
 @pytest.mark.parametrize("condition", ["steps.start.message > 3", "steps.start.pods.server.shutdown_s < 3"])
@@ -235,7 +250,7 @@ def test_copies_count_once_and_quick_runs_never(session):
 
 def test_an_attempt_that_is_older_than_a_claim_counts_only_for_the_others(session):
     session.run(FAILURE)
-    session.experiment.write(RACE + write_claim("late", "steps.race.output == 'success'"))
+    session.experiment.write(RACE + write_claim("late", "steps.race.output != 'crash'"))
     assert session.list_missing() == ["steps"]
 
     ending = session.run(SUCCESS, "--missing", code=EXIT_FALSIFIED)
@@ -284,3 +299,128 @@ def test_an_edit_starts_a_new_count_and_undoing_it_brings_back_the_counterexampl
     Path("manifests/cases.toml").write_text(CASES)
 
     assert "falsified in 1 of 2" in session.lab("summary")
+
+
+def test_a_quiet_attempt_ends_the_falsification_of_a_starved_node_which_stays_named(session):
+    first = session.run(SLOW_FAILURE)
+    assert "not confirmed, because the node was starved" in first
+    assert "--missing" in first
+    assert "move its folder" not in first
+    assert session.list_missing() == ["steps"]
+
+    again = session.run(SLOW_FAILURE, "--missing")
+    assert "only a quieter machine can confirm" in again
+    last = session.run(SUCCESS, "--missing")
+
+    assert len(session.folders) == 3
+    named = "Not counted: 2 attempts on a starved node falsified {}, most recently in {}"
+    assert named.format("race", f"results/{session.folders[1]}") in last
+    assert named.format("`race`", f"`{session.folders[1]}`") in session.summary.partition("<details")[0]
+    assert "✅ held in 1 of 1" in session.summary
+    assert session.list_missing() == []
+
+
+def test_a_quiet_attempt_confirms_a_falsification_for_good(session):
+    session.run(SLOW_FAILURE)
+
+    session.run(FAILURE, "--missing")
+    ending = session.run(SUCCESS)
+
+    assert "not confirmed" not in ending + session.summary
+    assert "❌ falsified in 2 of 3" in session.summary
+    assert session.list_missing() == []
+
+
+def test_a_quiet_unknown_does_not_end_a_falsification(session):
+    session.run(SLOW_FAILURE)
+
+    session.run(TIMEOUT, "--missing", code=EXIT_FALSIFIED)
+
+    assert "❌ falsified in 1 of 2" in session.summary
+    assert "not confirmed" in session.summary
+
+
+def test_a_timeout_after_a_starved_step_counts_until_a_quiet_attempt(session):
+    first = session.run(replace(TIMEOUT, starts_starved=True))
+    assert "not confirmed" in first
+    assert "deadline_s" not in first
+
+    ending = session.run(SUCCESS, "--missing")
+
+    assert "held in 1 of 1" in ending
+    assert f"the failure of steps in {session.folders[0]}: timed out waiting for step race" in ending
+
+
+def test_unconfirmed_attempts_count_towards_the_repetitions(session):
+    session.run(SLOW_FAILURE, "--reps", "2")
+
+    session.run(SLOW_FAILURE, "--reps", "2", "--missing")
+
+    assert len(session.folders) == 3
+
+
+def test_the_warning_of_one_attempt_is_kept_among_several(session):
+    session.run(FAILURE)
+    session.run(FAILURE)
+    claims = history.read(Path("CLAIM.md"))
+    older, newer = read_all(Store(Path("results")).attempts(), claims)
+    warned = replace(older, judgements=(add_warning(older.judgements[0], "a doubt"),))
+
+    result = pool([warned, newer])
+
+    assert (result.shown.path, result.judgements[0].warning) == (newer.path, "a doubt")
+
+
+def test_a_later_claim_is_falsified_by_an_earlier_attempt(session):
+    session.run(FAILURE)
+    session.run(SUCCESS)
+    session.experiment.write(RACE.replace("exit_code == 0\nfalsify", "exit_code < 1\nfalsify"))
+
+    session.run(SUCCESS)
+
+    assert "❌ falsified in 1 of 3" in session.summary
+    assert "warning: the claim was written in this form after the measurement" in session.summary
+    assert "except for `race`: written later" in session.summary
+    assert "The race ends with" not in session.summary
+
+
+def test_the_pass_of_a_later_claim_confirms_nothing(session):
+    session.run(SLOW_FAILURE)
+    session.run(SUCCESS)
+
+    session.experiment.write(write_claim("late", "steps.race.output == 'success'"))
+    session.lab("summary")
+
+    assert "❌ falsified in 1 of 2" in session.summary
+    assert session.list_missing() == ["steps"]
+
+
+@pytest.mark.parametrize(("key", "is_named"), [("predict", True), ("falsify", False)])
+def test_a_counterexample_with_other_steps_is_named_if_it_knew_what_falsifies_the_claim(session, key, is_named):
+    session.run(FAILURE)
+    Path("manifests/cases.toml").write_text(CASES + "deadline_s = 500\n")
+    session.experiment.write(RACE.replace(f"{key}: ", f"{key}: minor > 0 and "))
+
+    ending = session.run(SUCCESS)
+
+    assert "The race ends with success" in ending
+    named = (
+        f"Not counted: 1 attempt with other pods, steps or settings falsified race, in results/{session.folders[0]}."
+    )
+    assert (named in ending) == is_named
+    assert ("Not counted" in session.summary) == is_named
+
+
+def test_a_cpu_counter_is_left_out_after_a_starved_step_even_if_it_holds(session, monkeypatch):
+    counters = {"cpu.stat": "usage_usec 5\nnr_throttled 0\n"}
+    records = map(json.loads, RAW["1-cgroups.jsonl"].splitlines())
+    records = [{**record, "files": record["files"] | counters} if "files" in record else record for record in records]
+    monkeypatch.setitem(RAW, "1-cgroups.jsonl", "".join(f"{json.dumps(record)}\n" for record in records))
+    Path("manifests/cases.toml").write_text(f'{CASES}\n[stages.steps]\nfiles = ["cpu.stat"]\n')
+    session.experiment.write(write_claim("calm", "steps.race.pods.server.pod.cpu_stat.nr_throttled == 0"))
+
+    starved = session.run(replace(SUCCESS, starts_starved=True), code=EXIT_UNKNOWN)
+    session.run(SUCCESS, "--missing")
+
+    assert "cpu_stat is not known, because the node was starved" in starved
+    assert "✅ held in 1 of 1" in session.summary
