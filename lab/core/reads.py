@@ -39,7 +39,7 @@ class Read:
         ('start', 'web', 'pod.status.conditions.type')
         """
         read = cls(item=item)
-        rest: Keys = keys
+        rest = list(keys)
         while len(rest) > 2 and rest[0] in _COLLECTIONS:
             collection, key, *rest = rest
             read = read._enter(collection, None if key is None else str(key))

@@ -2,6 +2,7 @@
 
 import ast
 import math
+import re
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
@@ -14,7 +15,7 @@ from lab.claims.read_values import Search, list_read_keys, list_searches, look_u
 from lab.core.formatting import MIB, format_number, group_pairs
 from lab.core.markdown import protect
 from lab.core.partial_text import PartialList, TextReader, find_unknown_part
-from lab.core.printed import Printed
+from lab.core.printed import Printed, PrintedFloat, PrintedInt, keep_text
 from lab.core.reads import Keys, Read
 from lab.core.samples import Bytes, SampleList
 from lab.report.analysis import PLACEHOLDER, Analysis
@@ -36,6 +37,8 @@ MAX_TEXT_CHARS = 40
 _FREE_TEXTS = frozenset({"message", "output", "error_output", "log_tail", "problem", "hangs"})
 """These can hold credentials, however short they are."""
 _NAMED_BY_USER = frozenset({"values", "log", "previous_log", "env"})
+_DECIMAL = re.compile(r"[-+]?(\d+\.?\d*|\.\d+)")
+"""Claims also take a printed ``+5`` or ``.5`` for a number."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -50,7 +53,7 @@ class _Row:
 
 def list_claims_by_keys(analysis: Analysis, stage: str) -> dict[Keys, list[Claim]]:
     """Return the claims that read each value of a step, on any version to which they apply."""
-    pairs = {}
+    pairs: dict[tuple[Keys, Claim], None] = {}
     for claim in (claim for claim in analysis.claims if claim.stage == stage == STEPS):
         for result in analysis.group.tables[stage].attempts:
             for attempt in select_attempts(claim, result) if applies(claim, result.cell) else ():
@@ -91,18 +94,24 @@ def _iter_rows(keys: Keys, claims: Sequence[Claim], results: Sequence[Pool]) -> 
     def identify_attempts(claim: Claim) -> tuple[object, ...]:
         return tuple(attempt.path for result in results for attempt in select_attempts(claim, result))
 
+    values = [look_up(attempt.view, keys) for result in results for attempt in result.members]
+    is_withheld = any(isinstance(value, str) and _describe(keys, value) == NOT_QUOTED for value in values)
+    # The order and the number of events differ between runs.
+    is_searched = is_withheld or _is_free_text(keys) or keys[-1] == "events"
     groups = group_pairs((identify_attempts(claim), claim) for claim in claims).values()
     for group in groups:
         remark = f" (for {', '.join(f'`{claim.id}`' for claim in group)})" if len(groups) > 1 else ""
-        # The order and the number of events differ between runs.
-        is_searched = _is_free_text(keys) or keys[-1] == "events"
         searches = dict.fromkeys(search for claim in group for search in list_searches(claim, keys) if is_searched)
         for search in searches or [None]:
             yield _Row(keys=keys, search=search, claims=group, remark=remark)
 
 
 def _is_free_text(keys: Keys) -> bool:
-    return keys[-1] in _FREE_TEXTS and keys[-2] not in _NAMED_BY_USER
+    return keys[-1] in _FREE_TEXTS and not _is_named_by_user(keys)
+
+
+def _is_named_by_user(keys: Keys) -> bool:
+    return Read.locate(keys).name in _NAMED_BY_USER
 
 
 def _build_entry(row: _Row, result: Pool, analysis: Analysis) -> Entry:
@@ -174,11 +183,13 @@ def _list_numbers(keys: Keys, value: Any) -> list[float]:
     if isinstance(value, SampleList):
         samples = [math.inf if isinstance(sample, str) else sample for sample in value if sample is not None]
         return [min(samples), max(samples)] if samples and None not in value else []
-    if isinstance(value, Printed | Bytes):
+    if isinstance(value, PrintedInt | PrintedFloat | Bytes):
         return [value]
     if _is_free_text(keys) or isinstance(value, bool):
         return []
-    if isinstance(value, str) and value.isdecimal() and keys[-2] not in _NAMED_BY_USER:
+    if isinstance(value, str) and _is_named_by_user(keys):
+        return [keep_text(value, is_whole=False)] if _DECIMAL.fullmatch(value) else []
+    if isinstance(value, str) and value.isdecimal():
         value = int(value)
     if not isinstance(value, int | float) or not math.isfinite(value):
         return []

@@ -90,12 +90,17 @@ def test_a_printed_value_appears_as_it_was_printed(text):
     assert read("steps.run.values.memory_max != 'x'", print_values(f"memory_max={text}")) == {"values memory_max": text}
 
 
+def test_a_number_with_a_sign_belongs_to_the_range():
+    steps = map(print_values, ("change=+5", "change=-2", "change=.5"))
+    assert read("steps.run.values.change < 9", *steps) == {"values change": "-2 to +5"}
+
+
 def test_versions_are_merged_by_value_and_not_by_rounded_text():
     versions = [[with_web(run_s=seconds)] for seconds in (12.01, 12.02, 12.02)]
 
     header, rows = build([f"{WEB}.run_s < 99"], *versions)
 
-    assert (header[3:], rows[0][3:]) == (["1.34", "1.35, 1.36"], ["12", "12"])
+    assert (header[3:], rows[0][3:]) == (["1.34", "1.35 and 1.36"], ["12", "12"])
 
 
 @pytest.mark.parametrize("condition", ["mib({}) < 1024", "{} < '1Gi'"])
@@ -142,6 +147,17 @@ def test_a_whole_record_and_a_long_or_masked_text_are_not_quoted():
 
     assert read(f"{WEB}.env == steps.other.pods.web.env", step) == {"env": "not quoted"}
     assert read(f"{WEB}.reason != {WEB}.ended", step) == {"reason": "not quoted", "ended": "unknown"}
+
+
+def test_a_long_text_is_searched():
+    step = with_web(write="failed: " + "x" * 40)
+    assert read(f"'failed' in {WEB}.write", step) == {'write contains "failed"': "in 1 of 1"}
+
+
+def test_the_name_of_a_pod_does_not_reveal_its_message():
+    assert read("len(steps.run.pods.log.message) > 0", {"pods": {"log": {"message": "hunter2"}}}) == {
+        "message": "not quoted"
+    }
 
 
 def test_a_condition_of_the_status_is_found_by_its_type():

@@ -145,6 +145,17 @@ def test_tables_show_only_the_values_that_a_claim_reads_and_the_export_has_all()
     assert exported["run: values cache"] == (200, "1-answer.json:1")
 
 
+def test_a_value_that_rounds_like_the_previous_one_has_its_row_as_it_was_printed():
+    step = parse_answer(measure("p99=199.6")).steps["run"]
+    later = replace(step, name="again", number=2, command=parse_answer(measure("p99=200.40")).steps["run"].command)
+    results = replace(parse_answer(measure("")), steps={"run": step, "again": later})
+
+    entries = list_value_entries(results, {}, {"values", "p99"})
+
+    shown = [entry.text for entry in entries if not entry.is_default and entry.row[2] == "values p99"]
+    assert shown == ["199.6", "200.40"]
+
+
 @pytest.mark.parametrize("stdout", ["rss=4\ncache=200", "rss=4\ndone"])
 def test_a_note_quotes_every_output(stdout):
     notes = stage.STAGE.notes(parse_answer(measure(stdout)), {})
