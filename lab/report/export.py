@@ -1,16 +1,19 @@
 """Export the measured values as a table with one row per value."""
 
 import re
+from collections.abc import Iterator
 
 import pandas as pd
 
 from lab.core.texts import printable
-from lab.report.frames import list_values
 from lab.results.grid import ResultGrid
+from lab.results.pool import Pool
 from lab.results.reading import Reading
 from lab.results.tables import format_facts
+from lab.stages import by_name
 
 COLUMNS = ["cell", "stage", "repetition", "pod", "quantity", "value", "unit"]
+_FIELDS = ("repetition", "pod", "quantity", "value", "unit", "time_s", "step")
 _FORMULA = re.compile(r"(?!-[\d.]+$)\s*[=+@-]")
 
 
@@ -20,7 +23,7 @@ def build_frame(grid: ResultGrid[Reading]) -> pd.DataFrame:
     If any value is a sample over time, the column ``time_s`` has its time.
     If there are several tables for a stage, the columns ``environment`` and ``inputs`` tell their rows apart.
     If any value predates an edit of its stage's inputs, the column ``outdated`` marks it.
-    If any value came with the lab, the last column is ``reference``.
+    The columns ``attempt`` and ``step`` follow. If any value came with the lab, the last column is ``reference``.
     """
     frames = []
     for group in grid.groups:
@@ -32,9 +35,8 @@ def build_frame(grid: ResultGrid[Reading]) -> pd.DataFrame:
                 "outdated": str(table.is_outdated).lower(),
                 "reference": str(group.is_reference).lower(),
             }
-            frames.append(
-                list_values([result.shown for result in table.attempts], _escape, samples=True).assign(**origin)
-            )
+            for result in table.attempts:
+                frames += [frame.assign(**origin) for frame in _iter_attempts(result)]
     columns = list(COLUMNS)
     if any(frame["time_s"].notna().any() for frame in frames):
         columns.append("time_s")
@@ -42,9 +44,28 @@ def build_frame(grid: ResultGrid[Reading]) -> pd.DataFrame:
         columns += ["environment", "inputs"]
     if any(table.is_outdated for group in grid.groups for table in group.tables.values()):
         columns.append("outdated")
+    columns += ["attempt", "step"]
     if any(group.is_reference for group in grid.groups):
         columns.append("reference")
     return pd.concat(frames, ignore_index=True)[columns] if frames else pd.DataFrame(columns=columns)
+
+
+def _iter_attempts(result: Pool) -> Iterator[pd.DataFrame]:
+    """Yield the values of each attempt. If the attempts are the repetitions, the oldest has the number 1."""
+    numbers = {member.path: number for number, member in enumerate(reversed(result.members), start=1)}
+    for attempt in result.compared:
+        if attempt.observation is None:
+            continue
+        stage = by_name[attempt.stage]
+        values = stage.values(attempt.observation)
+        if stage.sampling:
+            values += stage.sampling.list_values(attempt.observation)
+        fields = {name: [_escape(getattr(value, name)) for value in values] for name in _FIELDS}
+        # With the type object, an integer never becomes a float and a missing value stays None.
+        frame = pd.DataFrame(fields, dtype=object)
+        if result.are_attempts_repetitions:
+            frame["repetition"] = numbers[attempt.path]
+        yield frame.assign(cell=_escape(attempt.cell.name), stage=attempt.stage, attempt=_escape(attempt.path.name))
 
 
 def _has_several_tables(grid: ResultGrid[Reading]) -> bool:

@@ -1,6 +1,6 @@
-"""Measured values as pandas data frames, which the page and the export share."""
+"""Measured values as a pandas data frame, for the page."""
 
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from dataclasses import fields
 
 import pandas as pd
@@ -12,10 +12,8 @@ from lab.stages.common.values.declarations import Value
 FIELDS = [field.name for field in fields(Value)]
 
 
-def list_values(
-    attempts: Sequence[Reading], convert: Callable[[object], object] = lambda value: value, *, samples: bool = False
-) -> pd.DataFrame:
-    """Return a row per value: ``cell``, ``stage`` and the fields of :class:`Value`. ``samples`` adds those over time.
+def list_values(attempts: Sequence[Reading]) -> pd.DataFrame:
+    """Return a row per value: ``cell``, ``stage`` and the fields of :class:`Value`.
 
     The columns hold Python objects, so an integer never becomes a float and a missing value stays None.
     """
@@ -23,11 +21,7 @@ def list_values(
     for attempt in attempts:
         if attempt.observation is None:
             continue
-        stage = by_name[attempt.stage]
-        values = stage.values(attempt.observation)
-        if samples and stage.sampling:
-            values += stage.sampling.list_values(attempt.observation)
-        for value in values:
+        for value in by_name[attempt.stage].values(attempt.observation):
             attributes = [getattr(value, name) for name in FIELDS]
-            rows.append([convert(item) for item in (attempt.cell.name, attempt.stage, *attributes)])
+            rows.append([attempt.cell.name, attempt.stage, *attributes])
     return pd.DataFrame(rows, columns=["cell", "stage", *FIELDS], dtype=object)

@@ -29,6 +29,7 @@ from lab.results.choice import drop_copies, get_choice_key, rank
 from lab.results.identity.compare import FLAG_BY_INPUT
 from lab.results.reading import Reading, Verdicts
 from lab.results.store import Attempt
+from lab.stages import by_name
 
 WORST_FIRST = (Verdict.FALSIFIED, Verdict.UNKNOWN, Verdict.MISSED, Verdict.HELD)
 
@@ -78,6 +79,17 @@ class Pool(Verdicts):
     def is_reference(self) -> bool:
         """Whether the attempts ship with the lab."""
         return self.shown.is_reference
+
+    @property
+    def are_attempts_repetitions(self) -> bool:
+        """Whether each attempt is one repetition, as for ``steps``. Other stages repeat within an attempt."""
+        return self.stage in by_name and by_name[self.stage].pooled_values is not None
+
+    @property
+    def compared(self) -> list[Reading]:
+        """The attempts whose values `lab diff` and `lab export` have: the shown one, and then from the oldest."""
+        others = [member for member in reversed(self.members) if member.path != self.shown.path]
+        return [self.shown, *others] if self.are_attempts_repetitions else [self.shown]
 
     @property
     def failed(self) -> list[Reading]:

@@ -4,6 +4,7 @@ Two pods whose ``cpu.weight`` goes from 1 to 4 and from 1 to 20 share an entry, 
 falls has another. If a pod also gets another class, its weight is listed under that class.
 """
 
+from collections import Counter
 from collections.abc import Hashable, Iterable, Sequence
 from dataclasses import dataclass
 from statistics import median
@@ -115,6 +116,9 @@ def _find_original(change: Change, member_changes: Sequence[Change]) -> Change |
     if prefix is None:
         return None
     for other in member_changes:
+        if change.quantity.has_counts and other.quantity.answer:
+            # The cluster's answers are those of one attempt.
+            continue
         is_same_moment = other.step in ("", change.step) or other.effect is Effect.CLASS
         if other.quantity.subject.startswith(prefix) and is_same_moment and other.effect is not Effect.REPORT:
             return other
@@ -145,6 +149,9 @@ def _is_listed_under(change: Change, other: Change) -> bool:
 def _identify(change: Change) -> Hashable:
     """Return what the changes of one entry have in common."""
     common = (change.effect, change.owner.noun, change.quantity.reference)
+    if change.quantity.has_counts:
+        counts = [frozenset(Counter(points).items()) for points in (change.a, change.b)]
+        return *common, change.topic, *counts
     is_quoted = change.words and change.name != OUTCOME
     if is_quoted or change.effect in _BY_TOPIC_ALONE:
         return *common, change.topic
@@ -174,4 +181,4 @@ def _read_number(points: Sequence[Point], is_answer: bool) -> float | None:
 
 def _rank(entry: ChangeEntry) -> tuple[object, ...]:
     """Under a heading, what is worse and what is certain come first, and then what most pods have."""
-    return entry.effect, not entry.is_worse, entry.is_timed, -len(entry.members)
+    return entry.effect, not entry.is_worse, entry.is_timed or entry.first.quantity.is_intermittent, -len(entry.members)

@@ -48,6 +48,8 @@ class Quantity:
     """Set if it is a path in the cluster's answers, and not a value that the stage declares."""
     repetitions: int = 1
     """How often the side with fewer repetitions has measured its stage."""
+    has_counts: bool = False
+    """Whether it is no sample, and a side has it from several attempts. Each value is then shown with its counts."""
     owner: Subject = field(default=NODE, compare=False)
     """Set if it has changed."""
     words: tuple[str, ...] = field(default=(), compare=False)
@@ -102,6 +104,11 @@ class Quantity:
         if self.rule.is_aggregate:
             measurements = [number * self.repetitions for number in measurements]
         return not self.rule.is_setting and min(measurements, default=0) == 1
+
+    @property
+    def is_intermittent(self) -> bool:
+        """Whether some attempts of the two sides have the same value, although others differ."""
+        return self.has_counts and not set(self.a).isdisjoint(self.b)
 
     @property
     def is_class(self) -> bool:

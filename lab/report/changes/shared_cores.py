@@ -40,16 +40,18 @@ class Loss:
 
 
 def can_explain(
-    times: tuple[Sequence[float], Sequence[float]], attempts: tuple[Reading | None, Reading | None], rule: Rule
+    times: tuple[Sequence[float], Sequence[float]], attempts: tuple[Sequence[Reading], Sequence[Reading]], rule: Rule
 ) -> bool:
-    """Return whether the slower side, without the time that it lost to other work, may be as fast as the other."""
+    """Return whether the slower side, without the time that it lost to other work, may be as fast as the other.
+
+    ``attempts`` has the attempt of each time. It is empty for published values.
+    """
     slower = int(median(times[1]) > median(times[0]))
-    attempt = attempts[slower]
-    if attempt is None:
+    if not attempts[slower]:
         return False
     faster = times[1 - slower]
-    alone = _estimate_alone(times[slower], attempt)
-    states = {state for side in attempts if side for state in _list_confinement_states(side)}
+    alone = [_estimate_alone(*pair) for pair in zip(times[slower], attempts[slower], strict=True)]
+    states = {state for side in attempts for attempt in side for state in _list_confinement_states(attempt)}
     if len(states) > 1:
         alone = [time_s / MOST_CONFINED_CPUS for time_s in alone]
     if alone == list(times[slower]):
@@ -57,22 +59,22 @@ def can_explain(
     return median(alone) <= median(faster) or classify_change(alone, faster, rule) != "changed"
 
 
-def _estimate_alone(times: Sequence[float], attempt: Reading) -> list[float]:
-    """Return the least that each time may have been on cores of its own. Without samples, the schedule decides."""
+def _estimate_alone(time_s: float, attempt: Reading) -> float:
+    """Return the least that a time may have been on cores of its own. Without samples, the schedule decides."""
     if losses := _read_losses(attempt):
-        return [time_s - _find_largest_loss_s(losses, time_s) for time_s in times]
+        return time_s - _find_largest_loss_s(losses, time_s)
     is_local = attempt.environment.must_agree.get("provider", "local") == "local"
     nodes = attempt.extra.get("side_by_side", 1) if is_local else 1
-    return [time_s / nodes for time_s in times]
+    return time_s / nodes
 
 
 def _read_waits(attempt: Reading) -> Waits:
     return _parse_waits(attempt.raw().get(LOAD_FILE, ""))
 
 
-@lru_cache(maxsize=2)
+@lru_cache(maxsize=32)
 def _parse_waits(samples: str) -> Waits:
-    """A diff asks about the same two attempts for each of their times."""
+    """A diff asks about the same attempts for each of their times."""
     # The verdicts have reported damaged samples.
     with suppress(ParseError):
         return Waits.from_raw({LOAD_FILE: samples})

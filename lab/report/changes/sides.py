@@ -1,7 +1,7 @@
 """One side of `lab diff`: the values of stored attempts, or those of a TOML file of published values."""
 
 import ast
-from collections.abc import Mapping, Sequence, Set
+from collections.abc import Callable, Iterable, Mapping, Sequence, Set
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import NamedTuple
@@ -18,6 +18,7 @@ from lab.results.contrast import get_parameters
 from lab.results.pool import Pool, pool
 from lab.results.reading import Reading
 from lab.stages import by_name
+from lab.stages.common.contract import Stage
 from lab.stages.common.values.declarations import SAMPLED, SECONDS, Rule, Value
 
 
@@ -31,6 +32,15 @@ class EffectValue(NamedTuple):
     times: frozenset[str] = frozenset()
     """The names of the times that it is computed from."""
     reads_samples: bool = False
+    points: tuple[Point, ...] = ()
+    """The number, or else the text, in each attempt that has measured it."""
+    has_good: bool = False
+    """Whether it is good in any attempt."""
+
+    @property
+    def rating(self) -> bool | None:
+        """Like ``good``, but an attempt that has not measured the effect does not hide that the others are good."""
+        return True if self.good is None and self.has_good else self.good
 
     def format(self) -> str:
         """Return the text after its sign."""
@@ -57,6 +67,8 @@ class CellResults:
     units: Mapping[Key, str] = field(default_factory=dict)
     rules: Mapping[Key, Rule] = field(default_factory=dict)
     descriptions: Mapping[Key, Description] = field(default_factory=dict)
+    measured_in: Mapping[Key, Sequence[Reading]] = field(default_factory=dict)
+    """The attempt of each point."""
     effects: Mapping[str, EffectValue] = field(default_factory=dict)
     attempts: Mapping[str, Pool] = field(default_factory=dict)
     """By stage. Published values have none."""
@@ -103,12 +115,19 @@ class Side:
     @property
     def measurements(self) -> set[tuple[Cell, str, str]]:
         """What identifies its attempts, in whichever folder they are."""
-        return {attempt.shown.measurement for cell in self.cells for attempt in cell.attempts.values()}
+        return {
+            entry for cell in self.cells for result in cell.attempts.values() for entry in list_measurements(result)
+        }
 
     @property
     def title(self) -> str:
         """The name, marked if all values came with the lab."""
         return f"{self.name} {REFERENCE}" if self.is_reference else self.name
+
+
+def list_measurements(result: Pool) -> set[tuple[Cell, str, str]]:
+    """Return what identifies the attempts whose values are compared, in whichever folder they are."""
+    return {attempt.measurement for attempt in result.compared}
 
 
 def build_side(name: str, analyses: Sequence[Analysis], cells: Sequence[Cell]) -> Side:
@@ -120,7 +139,9 @@ def build_side(name: str, analyses: Sequence[Analysis], cells: Sequence[Cell]) -
         inputs |= get_parameters(attempt.shown)
     measured = []
     for cell in cells:
-        results = _collect_points(cell, [attempt for attempt in attempts if attempt.cell.name == cell.name])
+        results = _collect_points(
+            cell, [attempt for attempt in attempts if attempt.cell.name == cell.name], _list_pooled
+        )
         measured.append(replace(results, effects=_collect_effects(cell, analyses)))
     used = [analysis for analysis in analyses if set(cells) & set(analysis.group.cells)]
     origins = dict.fromkeys(analysis.describe_run() for analysis in used)
@@ -128,7 +149,8 @@ def build_side(name: str, analyses: Sequence[Analysis], cells: Sequence[Cell]) -
 
 
 def build_attempt_side(attempt: Reading) -> Side:
-    cell = _collect_points(attempt.cell, [pool([attempt])])
+    """Return the declared values of a single attempt, for `lab try` and `make experiments`."""
+    cell = _collect_points(attempt.cell, [pool([attempt])], Stage.values)
     return Side(name=attempt.cell.label, cells=[cell], inputs={})
 
 
@@ -143,26 +165,42 @@ def _list_attempts(analyses: Sequence[Analysis], cells: Sequence[Cell]) -> list[
     return attempts
 
 
-def _collect_points(cell: Cell, attempts: Sequence[Pool]) -> CellResults:
+def _list_pooled(stage: Stage, observation: object) -> Iterable[Value]:
+    return (stage.pooled_values or stage.values)(observation)
+
+
+def _collect_points(
+    cell: Cell, attempts: Sequence[Pool], list_values: Callable[[Stage, object], Iterable[Value]]
+) -> CellResults:
     points: dict[Key, list[Point]] = {}
+    measured_in: dict[Key, list[Reading]] = {}
     units: dict[Key, str] = {}
     rules: dict[Key, Rule] = {}
     descriptions: dict[Key, Description] = {}
     repetitions: dict[str, int] = {}
-    for attempt in attempts:
-        if attempt.shown.observation is None:
-            continue
-        for value in by_name[attempt.stage].values(attempt.shown.observation):
+    observed = [attempt for result in attempts for attempt in result.compared if attempt.observation is not None]
+    for attempt in observed:
+        for value in list_values(by_name[attempt.stage], attempt.observation):
             if value.value is None or not value.rule.is_compared:
                 continue
             key = (attempt.stage, value.pod, value.quantity)
             points.setdefault(key, []).append(value.value)
+            measured_in.setdefault(key, []).append(attempt)
             units[key] = value.unit or units.get(key, "")
-            descriptions[key] = _describe(value)
-            # A logged time has no rule of its own.
-            is_sample = descriptions[key].time_name and len(set(points[key])) > 1 and not value.rule.is_sampled
-            rules[key] = SAMPLED if is_sample else value.rule
-            repetitions[attempt.stage] = max(repetitions.get(attempt.stage, 1), len(points[key]))
+            # The source of a value must be in the shown attempt, like that of the cluster's answers.
+            if attempt is measured_in[key][0]:
+                descriptions[key] = _describe(value)
+            rules[key] = value.rule
+    for key, rule in rules.items():
+        stage, _, _ = key
+        repetitions[stage] = max(repetitions.get(stage, 1), len(points[key]))
+        # A logged time has no rule of its own.
+        if (
+            descriptions[key].time_name
+            and len(set(points[key])) > 1
+            and not (rule.is_sampled or rule.is_sampled_if_varying)
+        ):
+            rules[key] = SAMPLED
     return CellResults(
         cell=cell,
         attempts={attempt.stage: attempt for attempt in attempts},
@@ -170,6 +208,7 @@ def _collect_points(cell: Cell, attempts: Sequence[Pool]) -> CellResults:
         units=units,
         rules=rules,
         descriptions=descriptions,
+        measured_in=measured_in,
         repetitions=repetitions,
     )
 
@@ -186,12 +225,19 @@ def _collect_effects(cell: Cell, analyses: Sequence[Analysis]) -> dict[str, Effe
             continue
         shown = {claim.effect.label: claim.effect.show for claim in analysis.claims if claim.effect}
         for row in analysis.effects([cell]):
-            # The effect is that of the attempt whose values are compared.
-            effect = read_effect(row.claim, pool([analysis.index_attempts(row.stage)[cell.name].shown]))
+            result = analysis.index_attempts(row.stage)[cell.name]
+            # The effect is that of the attempts whose values are compared.
+            effect = read_effect(row.claim, result if result.are_attempts_repetitions else pool([result.shown]))
             times = frozenset(name for name in _list_names(shown[row.label]) if name.endswith(SECONDS))
             reads_samples = SAMPLES in _list_names(shown[row.label])
-            is_reference = analysis.group.is_reference
-            effects[row.label] = EffectValue(effect.text, effect.is_good, row.stage, is_reference, times, reads_samples)
+            effects[row.label] = EffectValue(
+                text=effect.text,
+                good=effect.is_good,
+                stage=row.stage,
+                is_reference=analysis.group.is_reference,
+                times=times,
+                reads_samples=reads_samples,
+            )
     return effects
 
 

@@ -8,12 +8,14 @@ from typing import Any
 from lab.manifest.workloads import get_mapping
 from lab.report.changes.effects import Change, Effect
 from lab.report.changes.entries import ChangeEntry, read_numbers
-from lab.report.changes.quantities import format_sides
+from lab.report.changes.quantities import Quantity, format_sides
 from lab.responses.differences import OUTCOME
 from lab.responses.paths import ABSENT, MISSING, Member, follow, format_json, format_steps
 
 ARROW = "→"
+INTERMITTENT = "(not in every attempt)"
 MAX_VALUE_CHARS = 100
+MAX_COUNTED_VALUES = 3
 _ABOUT_RESOURCES = (Effect.CLASS, Effect.LIMITS)
 _AMOUNTS = ("requests", "limits")
 _CONTAINERS = {"initContainers": "init container", "containers": "container"}
@@ -46,6 +48,9 @@ def _do_both_sides_vary(entry: ChangeEntry) -> bool:
 
 def write_title(entry: ChangeEntry, example: Change) -> str:
     """Return what happens to all pods of an entry. A quotation is that of the example."""
+    if example.quantity.has_counts:
+        name = example.name if len({change.name for change in entry.changes}) == 1 else example.topic
+        return f"{example.words or name}: {_format_counts(example.quantity, is_brief=True)}"
     if entry.effect is Effect.CLASS:
         return " becomes ".join(_format_sides(example))
     if example.name == OUTCOME:
@@ -66,6 +71,27 @@ def write_title(entry: ChangeEntry, example: Change) -> str:
     if entry.effect is Effect.LIMITS and example.quantity.answer and ABSENT in (before, after):
         return f"{name} is now added ({after})" if before == ABSENT else f"{name} is no longer added (was {before})"
     return f"{name}: {before} {ARROW} {after}"
+
+
+def _format_counts(quantity: Quantity, *, is_brief: bool) -> str:
+    """Return a text such as ``OOMKilled in 0 of 3, and in 1 of 3; otherwise none (not in every attempt)``.
+
+    The values that only the second side has come first, and those that both have come last.
+    """
+    old, new = Counter(quantity.a), Counter(quantity.b)
+    *values, last = sorted(old + new, key=lambda value: (value in old, value in new, old[value] + new[value]))
+    listed = values[:MAX_COUNTED_VALUES] if is_brief else values
+    pairs = [format_sides([value], [last], quantity.unit, quantity.subject) for value in listed]
+    if is_brief:
+        pairs = [_abbreviate(*pair) for pair in pairs]
+    clauses = []
+    for value, (text, _) in zip(listed, pairs, strict=True):
+        clauses.append(f"{text} in {old[value]} of {old.total()}, and in {new[value]} of {new.total()}")
+    _, rest = pairs[0]
+    if len(listed) < len(values):
+        rest = f"one of {len(values) - len(listed) + 1} more values"
+    counts = f"{'; '.join(clauses)}; otherwise {rest}"
+    return f"{counts} {INTERMITTENT}" if quantity.is_intermittent else counts
 
 
 def _format_sides(change: Change) -> tuple[str, str]:
@@ -116,6 +142,8 @@ def format_whole(change: Change) -> str:
     """Return the quantity that a change is a part of, with its step and the whole of both values."""
     quantity = change.quantity
     _, _, name = quantity.key
+    if quantity.has_counts:
+        return f"{name}: {_format_counts(quantity, is_brief=False)}"
     old, new = format_sides(quantity.a, quantity.b, quantity.unit, quantity.subject)
     return f"{name}: {old} {ARROW} {new}"
 

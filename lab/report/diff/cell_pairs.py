@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from itertools import product
 
 from lab.core.model import Cell
-from lab.report.changes.sides import CellResults
+from lab.report.changes.sides import CellResults, list_measurements
 from lab.results.pool import Pool
 
 Pair = tuple[CellResults, CellResults]
@@ -55,8 +55,8 @@ def list_shared(pairs: Sequence[Pair]) -> list[Pool]:
     """Return the attempts that would be compared with themselves, or with a copy in another folder."""
     shared = []
     for left, right in pairs:
-        others = {attempt.shown.measurement for attempt in right.attempts.values()}
-        shared += [attempt for attempt in left.attempts.values() if attempt.shown.measurement in others]
+        others = [list_measurements(result) for result in right.attempts.values()]
+        shared += [result for result in left.attempts.values() if list_measurements(result) in others]
     return shared
 
 

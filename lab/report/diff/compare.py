@@ -46,7 +46,7 @@ class EffectPair:
     a: EffectValue
     b: EffectValue
     is_noise: bool = False
-    """Whether it is a number computed from times that differ only by noise or by shared cores."""
+    """Whether it differs only as much as attempts do, or is computed from times that shared cores can explain."""
 
     def as_json(self) -> JSON:
         return {
@@ -174,7 +174,7 @@ class Diff:
         They are only those that claims declare. So "nothing" needs an effect that has a direction, and no change beside
         them that rejects a pod, lowers its class or may be a failure. Two copies of the same results need none.
         """
-        transitions = [(effect.a.good, effect.b.good) for effect in self.effects]
+        transitions = [(effect.a.rating, effect.b.rating) for effect in self.effects]
         numbers = {"better": transitions.count((False, True)), "worse": transitions.count((True, False))}
         has_direction = any(None not in transition or self._is_copy for transition in transitions)
         has_harm = any(map(_may_be_harm, self.list_changes()))
@@ -200,9 +200,8 @@ class Diff:
         if self._is_copy:
             return ["The same attempts are on both sides."]
         versions = ", ".join(dict.fromkeys(attempt.cell.label for attempt in self.shared))
-        return [
-            f"Not compared, because both sides have the same one: {count(len(self.shared), 'attempt')} of {versions}."
-        ]
+        attempts = count(sum(len(result.compared) for result in self.shared), "attempt")
+        return [f"Not compared, because both sides have the same one: {attempts} of {versions}."]
 
     def as_json(self) -> JSON:
         """Return the JSON representation, including all data points."""
@@ -372,9 +371,22 @@ def _pair_effects(pairs: Sequence[Pair], labels: Sequence[str]) -> list[EffectPa
         for name, old in left.effects.items():
             if name in right.effects:
                 new = right.effects[name]
-                is_noise = old.good == new.good and (old.reads_samples or _is_noise(old, left, right))
+                is_noise = old.rating == new.rating and (_is_variation(old, new) or _is_noise(old, left, right))
                 effects.append(EffectPair(label=name, version=label, a=old, b=new, is_noise=is_noise))
     return effects
+
+
+def _is_variation(old: EffectValue, new: EffectValue) -> bool:
+    """Return whether attempts of the same version could differ as much. One reading of samples cannot tell."""
+    sides = (old.points, new.points)
+    if old.reads_samples and min(map(len, sides)) < 2:
+        return True
+    rule = SAMPLED if old.reads_samples or _has_varying_numbers(sides) else EXACT
+    return max(map(len, sides)) > 1 and classify_change(*sides, rule) in ("same", "slight")
+
+
+def _has_varying_numbers(sides: Sequence[Sequence[Point]]) -> bool:
+    return any(len(set(get_numbers(points))) > 1 for points in sides)
 
 
 def _is_noise(effect: EffectValue, left: CellResults, right: CellResults) -> bool:
@@ -395,9 +407,8 @@ def _can_cores_explain(key: Key, rule: Rule, left: CellResults, right: CellResul
     new = get_numbers(right.points[key])
     if not (description.time_name and old and new) or description.time_name in shared_cores.TIMERS:
         return False
-    stage, _, _ = key
-    first, second = (cell.attempts[stage].shown if stage in cell.attempts else None for cell in (left, right))
-    return shared_cores.can_explain((old, new), (first, second), rule)
+    attempts = (left.measured_in.get(key, ()), right.measured_in.get(key, ()))
+    return shared_cores.can_explain((old, new), attempts, rule)
 
 
 def _compare_quantities(a: Side, b: Side, pairs: Sequence[Pair], labels: Sequence[str]) -> list[Quantity]:
@@ -430,6 +441,9 @@ def _pair_values(key: Key, left: CellResults, right: CellResults) -> Quantity:
     new = tuple(right.points.get(key, ()))
     unit = left.units.get(key) or right.units.get(key, "")
     rule = left.rules.get(key) or right.rules.get(key) or _guess_rule(old + new)
+    may_be_sampled = any(cell.rules.get(key, EXACT).is_sampled_if_varying for cell in (left, right))
+    if may_be_sampled and _has_varying_numbers((old, new)):
+        rule = SAMPLED
     stage, _, _ = key
     reference = (stage in left.reference_stages, stage in right.reference_stages)
     # A published aggregate has the repetitions of its publication, which the file does not count.
@@ -438,6 +452,8 @@ def _pair_values(key: Key, left: CellResults, right: CellResults) -> Quantity:
     if change == "changed" and _can_cores_explain(key, rule, left, right):
         change = SHARED_CORES
     repetitions = min(counted, default=1)
+    attempts = [len({attempt.path for attempt in cell.measured_in.get(key, ())}) for cell in (left, right)]
+    is_measurement = rule.is_sampled and get_numbers(old + new)
     return Quantity(
         key=key,
         unit=unit,
@@ -448,6 +464,7 @@ def _pair_values(key: Key, left: CellResults, right: CellResults) -> Quantity:
         rule=rule,
         reference=reference,
         repetitions=repetitions,
+        has_counts=min(attempts) > 0 and max(attempts) > 1 and not is_measurement,
     )
 
 

@@ -160,6 +160,11 @@ class Stage[ObservationT = Any](StagePods):
     """Whether ``summary.md`` shows the chart, from a file beside it. The page and ``--plots`` always have it."""
     sampling: Sampling[ObservationT] | None = None
     """For a stage that can record values over time. ``summary.md`` always shows their chart."""
+    pooled_values: Callable[[ObservationT], Iterable[Value]] | None = None
+    """For a stage that ``--reps`` repeats as whole attempts. Returns the values that `lab diff` compares across them.
+
+    Without this function, `lab diff` and `lab export` read one attempt, which has all repetitions.
+    """
     format_upgrades: Callable[[ObservationT, Labels], str] = lambda observation, labels: ""
     """Returns a Markdown table of the pods before and after each upgrade of the node, if there was one."""
     explain_missing: Callable[[ObservationT], str] = lambda observation: ""

@@ -27,6 +27,7 @@ from lab.workload_stages.steps import hog, load_wait, pod_use
 from lab.workload_stages.steps.actions import execute, record_static_pods
 from lab.workload_stages.steps.answers import ActionResult
 from lab.workload_stages.steps.chart import draw
+from lab.workload_stages.steps.compared_values import iter_compared
 from lab.workload_stages.steps.components import list_restarts
 from lab.workload_stages.steps.observation import StepResults, parse
 from lab.workload_stages.steps.pod_watch import PodWatch, watch_pods
@@ -209,6 +210,7 @@ STAGE = Stage(
     collect=collect,
     parse=parse,
     record=RECORD,
+    pooled_values=iter_compared,
     tables=tables,
     tables_for_claims=tables,
     notes=notes,

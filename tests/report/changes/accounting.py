@@ -1,5 +1,8 @@
 """Checks that a list of changes hides nothing, and that each of its entries is true."""
 
+import re
+from collections import Counter
+
 from lab.core.texts import printable
 from lab.report.changes.effects import Effect
 from lab.report.changes.entries import list_entries, read_numbers
@@ -18,9 +21,18 @@ def check_full_list(rows, lines):
             details.add(line.text)
     anywhere = set().union(*by_pod.values())
     for row in rows:
+        details = by_pod[row["pod"]] if row["pod"] else anywhere
         old, new = format_sides(row["a"], row["b"], row["unit"], row["quantity"].rpartition(": ")[2])
         expected = printable(f"{row['quantity']}: {old} → {new}")
-        assert expected in (by_pod[row["pod"]] if row["pod"] else anywhere)
+        assert expected in details or any(has_counts(text, row) for text in details)
+
+
+def has_counts(text, row):
+    """Return whether a line counts all values of a row but one, which it names."""
+    counts = re.findall(rf" in (\d+) of {len(row['a'])}, and in (\d+) of {len(row['b'])};", text)
+    expected = Counter((str(row["a"].count(value)), str(row["b"].count(value))) for value in {*row["a"], *row["b"]})
+    is_complete = Counter(counts) < expected and len(counts) == expected.total() - 1
+    return text.startswith(f"{row['quantity']}: ") and "; otherwise " in text and is_complete
 
 
 def find_sign(change):

@@ -14,6 +14,7 @@ from lab.report.changes.sides import load_published
 from lab.report.diff import compare as diff
 from lab.report.diff import text as diff_text
 from lab.report.diff.side_names import load_sides
+from lab.results.pool import pool
 from lab.results.reading import Reading
 from tests.conftest import ROOT
 from tests.helpers.load import format_load, sample_confined, sample_machine
@@ -39,7 +40,10 @@ def compare(folder, key, shared, alone, **attempts):
     edited = []
     for side, points, others in zip(sides, (shared, alone), (attempts, {}), strict=True):
         [cell] = side.cells
-        cell = replace(cell, points={**cell.points, key: points}, attempts={**cell.attempts, **others})
+        stage, _, _ = key
+        attempt = others.get(stage, cell.attempts[stage].shown)
+        measured_in = {**cell.measured_in, key: [attempt] * len(points)}
+        cell = replace(cell, points={**cell.points, key: points}, measured_in=measured_in)
         edited.append(replace(side, cells=[cell]))
     return diff.compare(*edited, experiment)
 
@@ -50,7 +54,7 @@ def get_change(result, key):
 
 def get_attempt(stage):
     _, (shared, _) = load(".")
-    return shared.cells[0].attempts[stage]
+    return shared.cells[0].attempts[stage].shown
 
 
 @pytest.mark.exhaustive
@@ -173,7 +177,7 @@ def test_only_the_users_versions_are_to_be_measured_again(own):
     edited = []
     for side in sides:
         [cell] = side.cells
-        attempt = replace(cell.attempts["eviction"], is_reference=cell.cell.version not in own)
+        attempt = pool([replace(cell.attempts["eviction"].shown, is_reference=cell.cell.version not in own)])
         edited.append(replace(side, cells=[replace(cell, attempts={**cell.attempts, "eviction": attempt})]))
 
     text = diff_text.write(diff.compare(*edited, experiment)).format_markdown()

@@ -1,6 +1,7 @@
 """The commands that read results, on the samples of a real node."""
 
 import csv
+import re
 import shutil
 
 import pytest
@@ -19,15 +20,44 @@ def test_each_version_has_three_repetitions():
     assert sorted(versions) == sorted([34, 35, 36, 37] * 3)
 
 
-def test_the_export_has_each_sample_with_its_time(tmp_path):
-    assert main(["export", str(tmp_path / "values.csv"), "--experiment", str(EXPERIMENT)]) == EXIT_OK
+@pytest.fixture(scope="module")
+def export(tmp_path_factory):
+    target = tmp_path_factory.mktemp("export") / "values.csv"
+    assert main(["export", str(target), "--experiment", str(EXPERIMENT)]) == EXIT_OK
+    return target
 
-    with (tmp_path / "values.csv").open() as file:
-        rows = [row for row in csv.DictReader(file) if (row["cell"], row["pod"]) == ("upstream-v1.37.1", "cache")]
-    limits = [row for row in rows if row["quantity"] == "drop the cache: container main samples memory_max"]
-    assert (limits[0]["value"], limits[-1]["value"], limits[0]["unit"]) == ("536870912", "134217728", "bytes")
-    assert float(limits[0]["time_s"]) < float(limits[-1]["time_s"])
-    assert {row["time_s"] for row in rows if "samples" not in row["quantity"]} == {""}
+
+@pytest.mark.parametrize("repetition", ["1", "2", "3"])
+def test_the_export_has_samples_steps_and_events_on_one_clock(export, repetition):
+    with export.open() as file:
+        wanted = ("upstream-v1.37.1", repetition, "drop the cache")
+        rows = [row for row in csv.DictReader(file) if (row["cell"], row["repetition"], row["step"]) == wanted]
+
+    start_s, end_s = (float(row["time_s"]) for row in rows if row["quantity"] in ("step start", "step end"))
+    of_pod = [row for row in rows if row["pod"] == "cache"]
+    limits = [row for row in of_pod if row["quantity"] == "drop the cache: container main samples memory_max"]
+    [resize] = [row for row in of_pod if (row["quantity"], row["value"]) == ("event", "resized")]
+    lowered = next(row for row in limits if row["value"] != "536870912")
+    assert (lowered["value"], lowered["unit"]) == ("134217728", "bytes")
+    assert start_s <= float(limits[0]["time_s"]) < float(lowered["time_s"]) <= end_s
+    assert float(resize["time_s"]) == pytest.approx(float(lowered["time_s"]), abs=4)
+    assert {row["time_s"] for row in rows if row["quantity"] == "drop the cache: duration_s"} == {""}
+
+
+def test_the_manual_draws_a_chart_from_the_export(export, monkeypatch):
+    page = (ROOT / "docs/how-to/write-an-experiment.md").read_text()
+    [program] = re.findall(r"^```python\n(.*?)^```", page, re.MULTILINE | re.DOTALL)
+    monkeypatch.chdir(export.parent)
+    names = {}
+
+    exec(program, names)  # noqa: S102
+
+    axes = names["plt"].gca()
+    names["plt"].close()
+    peaks = {line.get_label(): max(line.get_ydata()) for line in axes.lines}
+    assert [peaks[pod] for pod in ("small", "cache", "heap")] == pytest.approx([20, 200, 300], abs=25)
+    assert {"shrink cache", "cache: resized"} <= {text.get_text() for text in axes.texts}
+    assert (export.parent / "memory.png").stat().st_size
 
 
 def test_the_summary_gets_the_chart(tmp_path):
