@@ -104,7 +104,8 @@ class Event:
     limit: Limit | None = None
     """None if the kernel has not logged the kill."""
     limit_bytes: int | None = None
-    limit_source: RawLine = ""
+    """The limit at the moment of the kill, from the kernel's line at ``limit_source``."""
+    limit_source: str = ""
     process: str = ""
     """The name of the process that the kernel chose to kill."""
     is_group_kill: bool = False

@@ -29,7 +29,7 @@ def select_loads(experiment: Experiment, number: int) -> Loads:
     next_conditions = filter(None, (later[0].wait, later[0].after)) if later else ()
     if step.until != SETTLED or any(map(awaits_victim, next_conditions)):
         return {}
-    loads = {}
+    loads: dict[tuple[str, str], Load] = {}
     for name in to_tuple(step.apply):
         if name in experiment.pods:
             loads |= _list_memory_loads(experiment, name)

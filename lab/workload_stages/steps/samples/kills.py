@@ -41,7 +41,8 @@ def _choose_lists(step: StepSamples, kill: Event, *, is_alone: bool) -> Iterator
 
 
 def _find_peak(quantity: SampledQuantity, samples: Sequence[CgroupSample]) -> int:
-    return max((value for _, value in quantity.select(samples) if isinstance(value, int)), default=0)
+    sizes = [value for _, value in quantity.select(samples) if isinstance(value, int)]
+    return max(sizes, default=0)
 
 
 def _build_sample(kill: Event, container: str, quantities: Sequence[SampledQuantity]) -> CgroupSample:
