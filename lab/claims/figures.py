@@ -20,10 +20,24 @@ _SELECTORS = frozenset({"min", "max", "median", "sorted", "list"})
 """The functions whose result has the unit of their arguments."""
 _NAMED_BY_USER = frozenset({"log", "previous_log", "values", "env"})
 """A ``memory_max`` in one of these is no cgroup file, and can have any unit."""
+PERCENT_UNIT = "%"
+MIB_UNIT = " MiB"
 
 
-def format_shown(show: str, conditions: Sequence[str], cell: Cell, view: Mapping[str, Any]) -> str:
-    """Return the text of the expression ``show``. Raise Missing if it has no value.
+@dataclass(frozen=True, slots=True)
+class ShownValue:
+    """The value of an effect's ``show``. For a number, ``figure`` has the rounded digits, and otherwise the text."""
+
+    figure: str
+    number: float | None = None
+    unit: str = ""
+
+    def __str__(self) -> str:
+        return self.figure if self.number is None else self.figure + self.unit
+
+
+def evaluate_shown(show: str, conditions: Sequence[str], cell: Cell, view: Mapping[str, Any]) -> ShownValue:
+    """Return the value of the expression ``show``. Raise Missing if it has none.
 
     A figure gets more decimals if it would reach or cross a number that one of the claim's ``conditions`` compares.
     With ``x < 0.1``, ``percent(x)`` gives ``12.6%`` for 0.126, but ``9.96%`` for 0.0996.
@@ -45,14 +59,15 @@ def format_shown(show: str, conditions: Sequence[str], cell: Cell, view: Mapping
     match node:
         case ast.Call(func=ast.Name("percent"), args=[argument]):
             fraction = to_term(evaluate(argument))
-            return format_percent(fraction, thresholds=thresholds.list_for(fraction))
+            figure = format_percent(fraction, thresholds=thresholds.list_for(fraction)).removesuffix(PERCENT_UNIT)
+            return ShownValue(figure, fraction * 100, PERCENT_UNIT)
         case ast.Call(func=ast.Name("round"), args=[argument, *rest]):
             number = to_term(evaluate(argument))
             decimals = int(to_term(evaluate(rest[0]))) if rest else 0
-            return format_number(number, decimals=decimals, thresholds=thresholds.list_for(number))
+            return ShownValue(format_number(number, decimals=decimals, thresholds=thresholds.list_for(number)), number)
         case ast.Call(func=ast.Name("mib")):
-            return _format_value(value, thresholds, per_mib=1)
-    return _format_value(value, thresholds, per_mib=MIB if _is_in_bytes(node) else None)
+            return _show_value(value, thresholds, per_mib=1)
+    return _show_value(value, thresholds, per_mib=MIB if _is_in_bytes(node) else None)
 
 
 @dataclass(frozen=True)
@@ -96,23 +111,27 @@ def _select_numbers(values: Iterable[Any]) -> list[float]:
     return [number for number in numbers if number is not None and abs(number) < sys.float_info.max]
 
 
-def _format_value(value: Any, thresholds: Thresholds, per_mib: int | None) -> str:
-    """Format a number, a text or a list of them. For a size, ``per_mib`` says how many of its units make a MiB."""
+def _show_value(value: Any, thresholds: Thresholds, per_mib: int | None) -> ShownValue:
+    """Show a number, a text or a list of them. For a size, ``per_mib`` says how many of its units make a MiB."""
+    unit = MIB_UNIT if per_mib else ""
     if isinstance(value, list):
         items = [
-            repr(item) if isinstance(item, str) and not per_mib else _format_value(item, thresholds, per_mib)
+            repr(item) if isinstance(item, str) and not per_mib else str(_show_value(item, thresholds, per_mib))
             for item in value
         ]
-        return f"[{', '.join(items)}]"
+        return ShownValue(f"[{', '.join(items)}]", unit=unit)
     number = parse_number(value)
-    if number is None or (isinstance(value, str) and not per_mib):
-        return str(value)
+    if number is None:
+        return ShownValue(str(value))
     if number == math.inf:
-        return "max"
+        return ShownValue("max")
+    if isinstance(value, str) and not per_mib:
+        # A cgroup file has its number as text. A quantity such as 128Mi is a setting, which forms no range.
+        return ShownValue(str(value), number if value[-1].isdigit() else None)
     if per_mib:
         number /= per_mib
     figure = format_number(number, thresholds=() if number.is_integer() else thresholds.list_for(number))
-    return f"{figure} MiB" if per_mib else figure
+    return ShownValue(figure, number, unit)
 
 
 def _is_in_bytes(node: ast.expr) -> bool:

@@ -11,8 +11,7 @@ import yaml
 
 from lab.claims.code_blocks import CodeBlock, find_code_blocks
 from lab.claims.expressions import ExpressionError, Result, compile_expression, evaluate_condition, evaluate_expression
-from lab.claims.figures import format_shown
-from lab.core.model import Cell, Judgement, Missing, UsageError, Verdict, sha256_json
+from lab.core.model import Cell, Judgement, UsageError, Verdict, sha256_json
 from lab.core.reads import Read
 from lab.manifest.yaml_values import read_values
 
@@ -184,21 +183,6 @@ def judge(claim: Claim, cell: Cell, view: Mapping[str, Any] | None, problem: str
 
 def list_effect_reads(claim: Claim, cell: Cell, view: Mapping[str, Any]) -> list[Read]:
     return evaluate_expression(claim.effect.show, cell, view).trace.list_reads() if claim.effect else []
-
-
-def evaluate_effect(claim: Claim, cell: Cell, view: Mapping[str, Any] | None) -> tuple[str, bool | None]:
-    """Return the text of a claim's effect for a cell, and whether it is good (None if neutral or unknown)."""
-    effect = claim.effect
-    if effect is None or view is None:
-        return NOT_MEASURED, None
-    conditions = filter(None, (claim.predict, claim.falsify, effect.good))
-    try:
-        text = format_shown(effect.show, list(conditions), cell, view)
-    except Missing:
-        return NOT_MEASURED, None
-    if effect.good is None:
-        return text, None
-    return text, evaluate_condition(effect.good, cell, view).value
 
 
 def _decide_verdict(claim: Claim, predicted: Result, falsified: Result, problem: str) -> tuple[Verdict, str]:

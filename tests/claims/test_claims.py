@@ -500,24 +500,3 @@ def test_a_verdict_is_a_pure_function(view):
     first = claims.judge(subject, CELL, view)
     assert claims.judge(subject, CELL, copy.deepcopy(view)) == first
     assert view == before
-
-
-# --- effects
-
-
-@pytest.mark.parametrize(
-    ("fields", "view", "expected"),
-    [
-        ("show: x", {"x": 2.0}, ("2", None)),
-        ("show: x", {"x": "Burstable"}, ("Burstable", None)),
-        ("show: x > 1", {"x": 2}, ("True", None)),
-        ("show: x, good: x > 1", {"x": 2}, ("2", True)),
-        ("show: x, good: x > 2", {"x": 2}, ("2", False)),
-        ("show: x, good: y > 1", {"x": 2}, ("2", None)),
-        ("show: x, good: minor > 1", {"x": None}, (claims.NOT_MEASURED, None)),
-        ("show: minor", None, (claims.NOT_MEASURED, None)),
-    ],
-)
-def test_an_effect_shows_its_value_and_whether_it_is_good(fields, view, expected):
-    (parsed,) = claims.parse_claims(document(block(effect=f"{{label: L, {fields}}}")))
-    assert claims.evaluate_effect(parsed, CELL, view) == expected

@@ -6,9 +6,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from lab.claims.figures import format_shown
-from lab.claims.headlines import fill_headline, is_number, join_values
-from lab.core.formatting import MIB, format_mib, format_number
+from lab.claims.figures import evaluate_shown
+from lab.core.formatting import MIB
 from lab.core.model import Cell, Missing
 
 CELL = Cell(distro="upstream", version="v1.37.1", gates=())
@@ -23,6 +22,10 @@ CGROUP = {
     "log": {"memory_max": 512},
     "killed": ["web", "db"],
 }
+
+
+def format_shown(show, conditions, cell, view):
+    return str(evaluate_shown(show, conditions, cell, view))
 
 
 @pytest.mark.parametrize(
@@ -113,25 +116,3 @@ def test_a_figure_never_contradicts_its_condition(limit, gap, show, compare):
     symbol, holds = compare
     text = format_shown(show, [f"x {symbol} {limit}"], CELL, {"x": size / MIB, "memory_peak": str(size)})
     assert holds(float(text.removesuffix(" MiB")), limit) == holds(size / MIB, limit)
-
-
-@given(st.lists(st.integers(0, 10**12), min_size=1, max_size=4), st.sampled_from([format_number, format_mib]))
-def test_the_figures_of_several_versions_join_to_their_range(numbers, write):
-    texts = [write(number) for number in numbers]
-    low, high = write(min(numbers)), write(max(numbers))
-    assert all(map(is_number, texts))
-    assert join_values(texts) == (low if low == high else f"{low.removesuffix(' MiB')} to {high}")
-
-
-@pytest.mark.parametrize(
-    ("headline", "effects", "text"),
-    [
-        ("It keeps {effect} MiB", ["128 MiB"], "It keeps 128 MiB"),
-        ("It keeps {effect}", ["128 MiB"], "It keeps 128 MiB"),
-        ("It keeps {effect} MiB", ["128"], "It keeps 128 MiB"),
-        ("It keeps **{effect}**Mi of 512Mi", ["128 MiB", "64 MiB"], "It keeps **64 to 128 MiB** of 512Mi"),
-        ("It keeps {effect} Mice", ["128 MiB"], "It keeps 128 MiB Mice"),
-    ],
-)
-def test_a_headline_has_one_unit(headline, effects, text):
-    assert fill_headline(headline, "1.37", effects) == text

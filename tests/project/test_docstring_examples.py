@@ -4,7 +4,6 @@ import doctest
 
 import pytest
 
-from lab.claims import headlines
 from lab.parsers import raw_lines
 from lab.results.identity import compare
 from lab.rules import qos
@@ -14,7 +13,7 @@ from lab.workload_stages.watch import values
 
 @pytest.mark.parametrize(
     "module",
-    [compare, declarations, headlines, qos, raw_lines, values],
+    [compare, declarations, qos, raw_lines, values],
     ids=lambda module: module.__name__,
 )
 def test_the_examples_are_true(module):

@@ -10,6 +10,7 @@ from lab.core.model import Cell, Stamp, Verdict
 from lab.report.article_order import lists_article_order
 from lab.report.effect_values import read_effect
 from lab.report.ending.news import News
+from lab.results.pool import pool
 from lab.results.reading import read_all
 from tests.conftest import ROOT
 from tests.helpers import bundled_results
@@ -41,8 +42,13 @@ def edit_control_pod(reading):
     return replace(reading, stamp=Stamp(inputs=reading.stamp.inputs | {"manifest/evict-ctl": "edited"}))
 
 
+def show_effect(claim, reading):
+    effect = read_effect(claim, pool([reading]))
+    return effect.text, effect.is_good
+
+
 def test_another_order_of_the_articles_own_pods_is_a_change(readings):
-    assert read_effect(ORDER, reorder(readings["eviction"])) == ("changed", None)
+    assert show_effect(ORDER, reorder(readings["eviction"])) == ("changed", None)
 
 
 @pytest.mark.parametrize(
@@ -51,7 +57,7 @@ def test_another_order_of_the_articles_own_pods_is_a_change(readings):
 def test_a_grown_control_pod_does_not_change_the_place_of_the_others(readings, cell):
     reading = replace(edit_control_pod(reorder(readings["eviction"])), cell=cell)
 
-    assert read_effect(ORDER, reading) == ("unchanged", None)
+    assert show_effect(ORDER, reading) == ("unchanged", None)
 
 
 @pytest.mark.parametrize("models", [None, ("class_tiers",), ()])
@@ -60,7 +66,7 @@ def test_other_pods_cannot_tell_unless_the_kubelets_ranking_fits(readings, model
     repetitions = tuple(replace(entry, models=models) for entry in reading.observation.repetitions)
     reading = replace(reading, observation=replace(reading.observation, repetitions=repetitions))
 
-    assert read_effect(ORDER, reading) == ("cannot tell", None)
+    assert show_effect(ORDER, reading) == ("cannot tell", None)
 
 
 def test_other_pods_end_the_headline_about_priority(readings):
@@ -75,7 +81,7 @@ def test_other_pods_end_the_headline_about_priority(readings):
 def test_an_order_that_was_not_measured_says_so(readings):
     reading = edit_control_pod(readings["eviction"])
 
-    assert read_effect(ORDER, replace(reading, view={**reading.view, "orders": None})) == (NOT_MEASURED, None)
+    assert show_effect(ORDER, replace(reading, view={**reading.view, "orders": None})) == (NOT_MEASURED, None)
 
 
 def test_an_older_or_reworded_copy_of_the_claim_is_recognised_and_the_users_own_effect_stays(readings):
@@ -85,7 +91,7 @@ def test_an_older_or_reworded_copy_of_the_claim_is_recognised_and_the_users_own_
     reworded = replace(ORDER, id="mine", effect=EffectRow(label="Rank", show=ORDER.effect.show.replace("'", '"')))
     own = replace(ORDER, effect=EffectRow(label="First", show="'unchanged' if orders[0][0] == 'be' else 'changed'"))
 
-    assert [read_effect(claim, reading)[0] for claim in (older, reworded, own)] == ["unchanged", "unchanged", "changed"]
+    assert [show_effect(claim, reading)[0] for claim in (older, reworded, own)] == ["unchanged", "unchanged", "changed"]
 
 
 @pytest.mark.parametrize("instead_of_ctl", ["'web', ", ""])
@@ -93,12 +99,13 @@ def test_the_list_of_a_renamed_or_removed_pod_does_not_blame_the_empty_block(rea
     show = ORDER.effect.show.replace("'ctl', ", instead_of_ctl)
     claim = replace(ORDER, effect=replace(ORDER.effect, show=show))
 
-    assert read_effect(claim, edit_control_pod(reorder(readings["eviction"]))) == ("unchanged", None)
+    assert show_effect(claim, edit_control_pod(reorder(readings["eviction"]))) == ("unchanged", None)
 
 
 def test_the_end_of_a_run_does_not_say_that_earlier_pods_changed_the_order(readings):
     new = replace(readings["eviction"], is_reference=False, run_id="new")
-    news = News(run_id="new", replaced={(new.cell, new.stage): edit_control_pod(reorder(readings["eviction"]))})
+    earlier = pool([edit_control_pod(reorder(readings["eviction"]))])
+    news = News(run_id="new", replaced={(new.cell, new.stage): earlier})
     (analysis,), _ = analyse([new])
 
     assert news.list_footnotes(analysis) == []

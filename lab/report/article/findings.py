@@ -5,8 +5,9 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any
 
+from lab.claims import effects
 from lab.claims.expressions import evaluate_expression
-from lab.claims.language import Claim, evaluate_effect
+from lab.claims.language import Claim
 from lab.core.formatting import format_percent
 from lab.core.model import Cell
 from lab.report import article_claims as article
@@ -53,8 +54,8 @@ def is_near(measured: float, published: float) -> bool:
 
 def _build_finding(analysis: Analysis, claim: Claim, row: EffectRow, cells: Sequence[Cell]) -> FindingRow:
     outcomes = [
-        FindingOutcome(text=analysis.word_effect(text, cell, row.stage), good=good)
-        for cell, (text, good) in zip(cells, row.texts, strict=True)
+        FindingOutcome(text=analysis.word_effect(effect, cell, row.stage), good=effect.is_good)
+        for cell, effect in zip(cells, row.effects, strict=True)
     ]
     label = row.label
     if claim.id in TOPICS and article.is_article(analysis.claims) and analysis.effects_title != article.EFFECTS_TITLE:
@@ -83,7 +84,7 @@ def _compare_effect(claim: Claim, cell: Cell, view: Mapping[str, Any], outcome: 
     # The user may have edited the effect, and the rule for other measured numbers is unknown.
     if published.reason or claim.stage == "cpu":
         return outcome
-    text, _ = evaluate_effect(claim, cell, published_view)
+    text = effects.evaluate(claim, cell, published_view).text
     measured = evaluate_expression(claim.effect.show, cell, view)
     agrees = None if measured.reason else measured.value == published.value
     return replace(outcome, published=text, agrees=agrees)

@@ -2,8 +2,9 @@
 
 from collections.abc import Sequence
 
+from lab.claims import effects
 from lab.claims.expressions import evaluate_condition
-from lab.claims.language import Claim, evaluate_effect
+from lab.claims.language import Claim
 from lab.core.formatting import join_with_and
 from lab.core.model import Cell
 from lab.report import article_claims as article
@@ -84,8 +85,8 @@ def describe_same_miss(analysis: Analysis, claim: Claim) -> str:
     ratios = []
     for cell, points in published.cells.items():
         view = article_values.build_view(points)
-        _, good = evaluate_effect(claim, cell, view)
-        if good is False and evaluate_condition(claim.predict, cell, view).value is False:
+        is_bad = effects.evaluate(claim, cell, view).is_good is False
+        if is_bad and evaluate_condition(claim.predict, cell, view).value is False:
             ratios.append(view["ratio"])
     if not ratios:
         return ""

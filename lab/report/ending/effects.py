@@ -3,14 +3,12 @@
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from lab.claims.headlines import is_percentage, join_values
-from lab.claims.language import NOT_MEASURED
+from lab.claims.effects import EffectValue, join_values
 from lab.core.columns import fit_columns, measure_column
 from lab.core.formatting import group_pairs, wrap
 from lab.core.markdown import strip_markup
 from lab.core.model import Cell
 from lab.report.analysis import SIGNS, Analysis
-from lab.report.effect_values import list_effects
 from lab.report.ending.news import News
 from lab.report.ending.tables import TextTable
 from lab.report.versions import name_cells, name_exactly
@@ -29,7 +27,7 @@ class _Value(NamedTuple):
     text: str
     good: bool | None
     mark: str
-    percentages: tuple[str, ...] = ()
+    percentages: tuple[EffectValue, ...] = ()
     """The value in each attempt that counts, if all of them are percentages."""
 
     def generalize(self) -> _Value:
@@ -43,18 +41,17 @@ def build_effects_tables(analysis: Analysis, news: News) -> list[TextTable]:
     stages = ["Stage"]
     labels = [strip_markup(analysis.effects_title)]
     values: dict[Cell, list[_Value]] = {cell: [] for cell in cells}
-    for effect in analysis.effects(cells):
-        if all(text == NOT_MEASURED for text, _ in effect.texts):
+    for row in analysis.effects(cells):
+        if not any(effect.is_measured for effect in row.effects):
             continue
-        stages.append(effect.stage)
-        labels.append(strip_markup(effect.label) + effect.mark)
-        attempts = analysis.index_attempts(effect.stage)
-        for cell, (text, good) in zip(cells, effect.texts, strict=True):
-            result = attempts.get(cell.name)
-            texts = tuple(value.text for value in list_effects(effect.claim, result)) if result else ()
-            percentages = texts if all(map(is_percentage, texts)) else ()
-            wording = analysis.word_effect(text, cell, effect.stage)
-            values[cell].append(_Value(wording, good, news.mark(analysis, result), percentages))
+        stages.append(row.stage)
+        labels.append(strip_markup(row.label) + row.mark)
+        attempts = analysis.index_attempts(row.stage)
+        for cell, effect in zip(cells, row.effects, strict=True):
+            percentages = tuple(effect.values) if effect.is_percentage else ()
+            wording = analysis.word_effect(effect, cell, row.stage)
+            mark = news.mark(analysis, attempts.get(cell.name))
+            values[cell].append(_Value(wording, effect.is_good, mark, percentages))
     columns = [_build_column([cell], values) for cell in cells]
     unwrapped = [measure_column(column) for column in (stages, labels, *columns)]
     if len(cells) > MIN_VERSIONS and len(fit_columns(unwrapped, WIDTH)) < len(unwrapped):
@@ -78,7 +75,8 @@ def _build_column(cells: Sequence[Cell], values: dict[Cell, list[_Value]]) -> Co
         header += wrap(line, MIN_LABEL)
     column = ["\n".join(header)]
     for row in zip(*(values[cell] for cell in cells), strict=True):
-        texts = [text for value in row for text in value.percentages or [value.text]]
-        text = join_values(texts).replace("% to ", " to ")
+        # The versions of a column have the same text, unless their values are percentages.
+        percentages = [percentage for value in row for percentage in value.percentages]
+        text = join_values(percentages, is_brief=True) if percentages else row[0].text
         column.append(f"{SIGNS[row[0].good]}{text}{max(value.mark for value in row)}")
     return column

@@ -3,8 +3,7 @@
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
-from lab.claims.headlines import is_percentage
-from lab.claims.language import NOT_MEASURED, Claim
+from lab.claims.language import Claim
 from lab.core.markdown import strip_markup
 from lab.core.model import Cell
 from lab.report.analysis import Analysis
@@ -57,11 +56,12 @@ class News:
             version = name_in_sentence(attempt.cell)
             own = [member for member in attempt.members if member.run_id == self.run_id]
             earlier = [member for member in attempt.members if member.run_id != self.run_id]
-            now = _read_effect(claim, pool(own))
+            effect = read_effect(claim, pool(own))
+            now = effect.text
             before = _read_effect(claim, pool(earlier) if earlier else None)
             if before and before != now:
-                changes.append(f"{now or NOT_MEASURED} on {version}, was {before}")
-            elif before and is_percentage(now):
+                changes.append(f"{now} on {version}, was {before}")
+            elif before and effect.is_percentage:
                 # A column of several versions shows only the range of their percentages.
                 changes.append(f"{now} on {version}, as before")
             before = _read_effect(claim, self.replaced.get((attempt.cell, attempt.stage)))
@@ -77,5 +77,4 @@ def _read_effect(claim: Claim, attempt: Pool | None) -> str:
     """Return the text of a claim's effect, or an empty string if there is no attempt or no readable output."""
     if attempt is None or attempt.shown.view is None:
         return ""
-    text, _ = read_effect(claim, attempt)
-    return text
+    return read_effect(claim, attempt).text

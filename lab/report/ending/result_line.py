@@ -81,7 +81,7 @@ def _state_finding(reading: Reading, claims: Sequence[Claim], exceptions: Sequen
         claim = by_id[worst.claim]
         return _write_headline(claim, worst.verdict, reading) or f"Claim {claim.id}: {reason}."
     held = [by_id[judgement.claim] for judgement in reading.judgements]
-    bad = [claim for claim in held if read_effect(claim, pool([reading]))[1] is False]
+    bad = [claim for claim in held if read_effect(claim, pool([reading])).is_good is False]
     candidates = bad or held
     headlines = (_write_headline(claim, Verdict.HELD, reading) for claim in candidates)
     return next(filter(None, headlines), format_first_sentence(candidates[0].title))
@@ -90,7 +90,7 @@ def _state_finding(reading: Reading, claims: Sequence[Claim], exceptions: Sequen
 def _write_headline(claim: Claim, verdict: Verdict, reading: Reading) -> str:
     """Return the first sentence of a claim's headline, if it has one that this attempt supports."""
     cell = reading.cell
-    effect, _ = read_effect(claim, pool([reading]))
+    effect = read_effect(claim, pool([reading]))
     if not claim.headline or not is_supported(claim, verdict, effect):
         return ""
     versions = format_versions([cell])

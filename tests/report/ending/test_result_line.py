@@ -1,20 +1,21 @@
 """The line that gives the result of a stage when it ends."""
 
 from dataclasses import replace
-from unittest.mock import Mock
 
 import pytest
 
+from lab.claims import history
 from lab.claims.judge import judge
 from lab.claims.language import EffectRow
-from lab.core.model import Stamp
 from lab.report.ending.result_line import describe_result
-from lab.results.reading import Reading
+from lab.results.reading import read
 from lab.stages import by_name
-from tests.helpers.captures import EXPERIMENT, cell_of, claims, load
+from tests.helpers import bundled_results
+from tests.helpers.captures import EXPERIMENT, ROOT, cell_of, claims, load
 
 OLD = "v1.34.12"
 NEW = "v1.37.1"
+CLAIM_FILE = history.read(ROOT / "CLAIM.md")
 PLAIN = replace(claims()[0], id="mine", stage="class", title="It is *small*", when="True", effect=None, headline=None)
 HELD = replace(PLAIN, predict="True", falsify="False")
 FALSIFIED = replace(PLAIN, id="wrong", predict="False", falsify="pods['be'].status_class == 'BestEffort'")
@@ -28,12 +29,9 @@ def describe(version, stage, given, *, problem="", warning=""):
     raw = {**load(version, stage), "problem.txt": problem}
     judged = judge(by_name[stage], cell, raw, given)
     judgements = tuple(replace(judgement, warning=warning) for judgement in judged.judgements)
-    reading = Mock(
-        cell=cell, stage=stage, observation=judged.observation, view=judged.view, problem=judged.problem,
-        judgements=judgements, stamp=Stamp(inputs=by_name[stage].hash_inputs(EXPERIMENT)), decided_effects=(),
-    )  # fmt: skip
-    reading.is_complete = Reading.is_complete.fget(reading)
-    reading.configure_mock(members=[reading], tallies={})
+    stored = next(attempt for attempt in bundled_results.list_attempts() if attempt.stage == stage)
+    values = {"observation": judged.observation, "view": judged.view, "problem": judged.problem}
+    reading = replace(read(stored, CLAIM_FILE), cell=cell, judgements=judgements, **values)
     return describe_result(reading, given, EXPERIMENT)
 
 
