@@ -6,12 +6,20 @@ from itertools import product
 
 from lab.claims.language import Claim
 from lab.core.formatting import group_pairs, join_with_and
-from lab.core.markdown import protect
+from lab.core.markdown import protect, strip_markup
 from lab.core.model import Cell, Verdict
 from lab.report import article_claims as article
 from lab.report.analysis import Analysis, format_first_sentence, select_first_sentence
 from lab.report.article import reproduction
 from lab.report.versions import describe_gates_in_sentence, format_versions
+from lab.results.pool import WORST_FIRST, Pool
+
+OBJECTIONS = {
+    Verdict.FALSIFIED: "The claim was falsified",
+    Verdict.UNKNOWN: "The claim is unknown",
+    Verdict.MISSED: "The claim missed its prediction",
+}
+UNCONFIRMED = " (unconfirmed, on a starved node)"
 
 
 @dataclass(frozen=True, slots=True)
@@ -30,7 +38,12 @@ class Answer:
 
 def format_opening(analysis: Analysis) -> str:
     """Return the first line of the terminal as plain text, or an empty string if there is only a count of verdicts."""
-    answer = _choose_for_article(analysis) if article.is_article(analysis.claims) else _choose_headline(analysis)
+    if article.is_article(analysis.claims):
+        answer = _choose_for_article(analysis)
+    elif objection := _find_objection(analysis):
+        return strip_markup(objection.text)
+    else:
+        answer = _choose_headline(analysis)
     return format_first_sentence(answer.text) if answer.text else ""
 
 
@@ -45,10 +58,72 @@ def format_title(analysis: Analysis) -> str:
 
 def find_answer(analysis: Analysis) -> Answer:
     """Return the answer of the summary and the page. For the article, it is the terminal's sentence."""
-    return _choose_for_article(analysis) if article.is_article(analysis.claims) else find_first_headline(analysis)
+    return _choose_for_article(analysis) if article.is_article(analysis.claims) else find_own_answer(analysis)
 
 
-def find_first_headline(analysis: Analysis) -> Answer:
+def find_own_answer(analysis: Analysis) -> Answer:
+    """Return the answer that these results give, without the article's search among other kinds of nodes."""
+    objection = None if article.is_article(analysis.claims) else _find_objection(analysis)
+    return objection or _find_first_headline(analysis)
+
+
+def _find_objection(analysis: Analysis) -> Answer | None:
+    """Return the answer if the claim that answers the question did not hold everywhere.
+
+    That is the first claim with a headline and a verdict, unless it held and its headline does not appear. The
+    headline of a later claim would read as the answer, and may suggest its opposite.
+    """
+    for claim in (claim for claim in analysis.claims if claim.headline):
+        headline = analysis.write_headline(claim)
+        places = _locate_exceptions(claim, analysis, has_headline=bool(headline))
+        if not places and headline:
+            return None
+        if not places:
+            continue
+        sentences = [f"{OBJECTIONS[verdict]} {place}." for verdict, place in places]
+        if headline:
+            return Answer(" ".join([add_full_stop(headline), *sentences]), claim)
+        verdict, place = places[0]
+        first = f'{verdict.capitalize()} {place}: the claim "{claim.title.removesuffix(".")}".'
+        return Answer(" ".join([first, *sentences[1:]]))
+    return None
+
+
+def _locate_exceptions(claim: Claim, analysis: Analysis, *, has_headline: bool) -> list[tuple[Verdict, str]]:
+    """Return a claim's verdicts other than HELD, the worst first, each with a phrase such as ``on 1.34 and 1.35``.
+
+    A miss counts as held if the claim's headline appears and is true of it.
+    """
+    unsupported = analysis.list_failed_cells(claim)
+    results = [result for result in analysis.group.attempts if claim.id in result.tallies]
+    by_verdict = group_pairs(
+        (result.tallies[claim.id].verdict, result)
+        for result in results
+        if result.cell in unsupported or not has_headline
+    )
+    verdicts = [verdict for verdict in WORST_FIRST if verdict in by_verdict and verdict is not Verdict.HELD]
+    return [(verdict, _name_places(claim, by_verdict[verdict], analysis)) for verdict in verdicts]
+
+
+def _name_places(claim: Claim, results: Sequence[Pool], analysis: Analysis) -> str:
+    """Return, for example, ``on 1.36 in 1 of 3 attempts, and on 1.37 with MemoryQoS on``."""
+    pairs = []
+    for result in sorted(results, key=lambda result: analysis.ordered_cells.index(result.cell)):
+        share = analysis.shares[claim.id, result.cell.name]
+        pairs.append(((result.cell.changes, share, result.tallies[claim.id].is_unconfirmed), result.cell))
+    places = []
+    for (_, share, is_unconfirmed), cells in group_pairs(pairs).items():
+        attempts = f"{share} attempts{' each' if cells[1:] else ''}" if share else ""
+        places.append(f"on {_name_versions(cells, analysis)}{attempts}{UNCONFIRMED if is_unconfirmed else ''}")
+    return ", and ".join(places)
+
+
+def add_full_stop(text: str) -> str:
+    """End a sentence in Markdown with a full stop, unless it has an end."""
+    return text if text.rstrip("*").endswith((".", "?", "!")) else f"{text}."
+
+
+def _find_first_headline(analysis: Analysis) -> Answer:
     """Return the first headline that the results support. An experiment without claims names its versions."""
     for claim in analysis.claims:
         if headline := analysis.write_headline(claim):
@@ -134,7 +209,7 @@ def _choose_headline(analysis: Analysis) -> Answer:
     has_bad_effect = any(row.has_bad_value for row in analysis.effects(analysis.group.cells))
     if has_bad_effect and not analysis.has_only_held_claims:
         return Answer()
-    return find_first_headline(analysis)
+    return _find_first_headline(analysis)
 
 
 def _find_bad_news(kinds: Sequence[Analysis]) -> tuple[Analysis, Answer] | None:

@@ -15,7 +15,7 @@ from lab.report.explanations import explain_stage
 from lab.report.kinds import describe_further_kinds
 from lab.report.method import describe_stage_method
 from lab.report.omissions import describe_omissions, suggest_missing
-from lab.report.opening import Answer, find_answer, find_first_headline, format_title
+from lab.report.opening import Answer, add_full_stop, find_answer, find_own_answer, format_title
 from lab.report.summary import remarks
 from lab.report.summary.blocks import (
     Block,
@@ -107,7 +107,7 @@ def lay_out(analyses: Sequence[Analysis], grid: ResultGrid[Reading], notes: str)
 
 def _lay_out_other(analysis: Analysis, level: int) -> Iterator[Block]:
     yield Heading(level, analysis.describe_run())
-    answer = find_first_headline(analysis)
+    answer = find_own_answer(analysis)
     yield from _tell([_emphasize(answer, analysis), *_list_opening_headlines(analysis, answer)], "lead")
     if analysis.group.is_superseded:
         yield from _say([analysis.describe_release()], "soft")
@@ -119,7 +119,7 @@ def _lay_out_other(analysis: Analysis, level: int) -> Iterator[Block]:
 
 def _emphasize(answer: Answer, analysis: Analysis, title: str = "") -> Answer:
     """Return the answer in bold, or else the count of verdicts. What the title has said is left out."""
-    bold = "" if title and answer.text == title else f"**{_add_full_stop(answer.text or analysis.count())}**"
+    bold = "" if title and answer.text == title else f"**{add_full_stop(answer.text or analysis.count())}**"
     return Answer(f"{bold} {answer.rest}".strip(), answer.claim)
 
 
@@ -138,9 +138,9 @@ def _tell(statements: Iterable[Answer], style: str = "") -> Iterator[Block]:
     sentences = []
     for statement in statements:
         if statement.text:
-            sentences.append(_add_full_stop(statement.text))
+            sentences.append(add_full_stop(statement.text))
         if statement.claim and statement.claim.cause:
-            yield from (*_say(sentences, style), Paragraph(_add_full_stop(statement.claim.cause)))
+            yield from (*_say(sentences, style), Paragraph(add_full_stop(statement.claim.cause)))
             sentences = []
     yield from _say(sentences, style)
 
@@ -281,11 +281,7 @@ def _say(sentences: Iterable[str], style: str = "") -> list[Block]:
 
 def _end_sentence(text: str) -> str:
     """Add a full stop, unless the text ends with punctuation or a command."""
-    return text if text.endswith("`") else _add_full_stop(text)
-
-
-def _add_full_stop(text: str) -> str:
-    return text if text.rstrip("*").endswith((".", "?", "!")) else f"{text}."
+    return text if text.endswith("`") else add_full_stop(text)
 
 
 def _list(items: Sequence[str], style: str = "") -> list[Block]:
