@@ -27,7 +27,6 @@ from lab.report.omissions import describe_gaps, describe_omissions
 from lab.report.reruns import plan_return
 from lab.report.summary.files import format_upgrades, write_reports
 from lab.report.summary.remarks import list_notes
-from lab.report.tips import advise_on_times
 from lab.results.choice import get_facts
 from lab.results.grid import ResultGrid
 from lab.results.pool import Pool, pool, pool_run
@@ -221,9 +220,6 @@ class RunReport:
         else:
             for analysis in superseded:
                 self._say(analysis.describe_release())
-        if not self._is_brief() and not self._is_silent():
-            for analysis in _select_containing(analyses, readings):
-                self._show_lines(advise_on_times(analysis, self._list_location_arguments()))
         if any(reading.shown.is_counted for reading in readings):
             self._say(f"Summary: {self.lab.store.root / 'summary.md'}")
 

@@ -74,7 +74,7 @@ def _describe_frequency(table: StageTable) -> str:
     return ", and ".join(clauses)
 
 
-def list_chosen_thresholds(analysis: Analysis) -> list[str]:
+def _list_chosen_thresholds(analysis: Analysis) -> list[str]:
     """List the eviction thresholds that the lab chose. The settings have that of the user."""
     tables = [analysis.group.tables[stage] for stage in analysis.measured_stages]
     chosen = [table for table in tables if eviction_threshold.INPUT not in table.attempts[0].shown.stamp.inputs]
@@ -82,7 +82,7 @@ def list_chosen_thresholds(analysis: Analysis) -> list[str]:
 
 
 def _describe_threshold(analysis: Analysis) -> Iterator[str]:
-    if thresholds := list_chosen_thresholds(analysis):
+    if thresholds := _list_chosen_thresholds(analysis):
         yield f"The lab set the kubelet's hard eviction threshold for `memory.available` to {' or '.join(thresholds)}."
 
 

@@ -54,7 +54,6 @@ class Grid:
     columns: Sequence[Column]
     caption: str = ""
     default_versions: str = ""
-    compares_times: bool = False
 
     @classmethod
     def from_rows(cls, index: str, versions: Sequence[str], rows: Sequence[tuple[str, Sequence[str]]]) -> Grid:

@@ -63,7 +63,7 @@ def merge_versions(tables: Mapping[Cell, Table], known: Sequence[Cell]) -> Grid:
     """Merge the tables of several versions, with a caveat if that compares times."""
     grid = merge_tables(tables, known)
     if len(tables) > 1 and any(table.has_times for table in tables.values()):
-        return replace(grid, caption=". ".join(filter(None, [grid.caption, SHARED_CORES])), compares_times=True)
+        return replace(grid, caption=". ".join(filter(None, [grid.caption, SHARED_CORES])))
     return grid
 
 

@@ -56,7 +56,7 @@ def test_the_summary_of_a_full_run_is_short_and_complete(tmp_path, monkeypatch, 
     ] == []
     assert [part for part in ("Other results", "Excluded attempts", "What to do") if part in text] == []
     for tip in ("To be sure", "--parallel 1"):
-        assert (tip in terminal, tip in text) == (True, False)
+        assert tip not in terminal + text
     for section in text.partition("## Diagnostics")[0].split("\n## ")[1:]:
         columns = list_columns(section)
         assert len(columns) == len(set(columns))

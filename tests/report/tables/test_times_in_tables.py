@@ -1,4 +1,4 @@
-"""A table with the times of several versions has a caveat, and the terminal says how to measure them alone."""
+"""A table with the times of several versions has a caveat."""
 
 from dataclasses import replace
 
@@ -6,7 +6,6 @@ import pytest
 
 from lab.cli.reader import open_results
 from lab.report.tables.pivot import SHARED_CORES, build_grids
-from lab.report.tips import advise_on_times
 from tests.conftest import ROOT
 
 
@@ -36,10 +35,6 @@ def test_only_the_tables_with_times_have_the_caveat(folder, stage, headers):
     analysis = read_analysis(folder)
 
     assert list_advised(analysis, stage) == headers
-    _, command = advise_on_times(analysis, [folder])
-    assert command.startswith(f"  lab run {folder} --versions ")
-    assert f" --stages {stage}" in command
-    assert command.endswith("--parallel 1 --provider local")
 
 
 def test_one_version_has_no_difference_to_explain():
@@ -48,4 +43,3 @@ def test_one_version_has_no_difference_to_explain():
     group = replace(analysis.group, tables={"steps": replace(table, standings=table.standings[:1])})
 
     assert list_advised(replace(analysis, group=group), "steps") == []
-    assert advise_on_times(replace(analysis, group=group), []) == []
