@@ -4,6 +4,7 @@ import re
 from collections.abc import Callable, Container, Iterable, Iterator, Sequence
 from dataclasses import replace
 
+from lab.core.formatting import join_with_and
 from lab.core.markdown import protect
 from lab.core.reads import Keys
 from lab.report import article_claims as article
@@ -11,6 +12,7 @@ from lab.report.analysis import PLACEHOLDER, Analysis
 from lab.report.article import remarks as article_remarks
 from lab.report.article import reproduction
 from lab.report.attempts import describe_folders, describe_left_out, describe_shown
+from lab.report.counterexamples import describe_counterexamples
 from lab.report.explanations import explain_stage
 from lab.report.kinds import describe_further_kinds
 from lab.report.method import describe_stage_method
@@ -45,8 +47,8 @@ from lab.results.reading import Reading
 from lab.results.reference import is_shipped_notes
 from lab.stages.common.values.notes import Note
 
-HOW_TO_READ = Paragraph(
-    "Each claim's prediction and falsification condition were recorded before the measurement. "
+RECORDED_BEFORE = "Each claim's prediction and falsification condition were recorded before the measurement"
+HOW_TO_READ = (
     "*held*: as predicted. *missed*: the prediction was wrong, but the claim is not falsified. *unknown*: the lab "
     f"cannot tell, which is never a pass. `{PLACEHOLDER}`: not applicable to that version, or not measured."
 )
@@ -84,6 +86,7 @@ def lay_out(analyses: Sequence[Analysis], grid: ResultGrid[Reading], notes: str)
         yield from _tell([lead, *_list_opening_headlines(first, answer)], "lead")
     yield from _say([first.describe_run()], "soft")
     yield from _lay_out_overview(first, answer, describe_further_kinds([first], analyses), is_first=True)
+    yield from _list(describe_counterexamples(grid))
     runs = [*describe_newest_run(first, grid), *describe_omissions(grid), *suggest_missing(grid)]
     runs += describe_reference(first, grid)
     yield from _say([*runs, "Other results follow at the end" if elsewhere else ""], "soft")
@@ -173,9 +176,17 @@ def _lay_out_overview(
     if further := build_effects(analysis, further_cells, is_linked=is_first):
         yield Collapsed(f"The same table for {name_cells(further_cells, analysis.group.cells)}", further)
     if is_collapsed:
-        yield Collapsed(analysis.count(), [HOW_TO_READ, *claims])
+        yield Collapsed(analysis.count(), [_explain_verdicts(analysis), *claims])
     elif analysis.claims:
-        yield Collapsed("How to read the verdicts", [HOW_TO_READ])
+        yield Collapsed("How to read the verdicts", [_explain_verdicts(analysis)])
+
+
+def _explain_verdicts(analysis: Analysis) -> Paragraph:
+    attempts = [attempt for result in analysis.group.current_attempts for attempt in result.members]
+    counted = [judgement for attempt in attempts for judgement in attempt.judgements if judgement.counts]
+    later = list(dict.fromkeys(f"`{judgement.claim}`" for judgement in counted if judgement.is_later))
+    exception = f", except for {join_with_and(later)}: written later, and falsified by an earlier attempt"
+    return Paragraph(f"{RECORDED_BEFORE}{exception if later else ''}. {HOW_TO_READ}")
 
 
 def _build_claim_tables(analysis: Analysis) -> Iterator[Block]:
