@@ -50,7 +50,7 @@ def test_the_manual_draws_a_chart_from_the_export(export, monkeypatch):
     monkeypatch.chdir(export.parent)
     names = {}
 
-    exec(program, names)  # noqa: S102
+    exec(program, names)
 
     axes = names["plt"].gca()
     names["plt"].close()
