@@ -45,7 +45,8 @@ def test_repeated_attempts_have_only_the_claimed_values_the_chart_and_the_steps_
 
     row = "".join(line for line in shown.splitlines() if "values dirty_kib" in line)
     for result in analysis.group.tables["steps"].attempts:
-        sizes = sorted({attempt.view["steps"]["flush"]["values"]["dirty_kib"] for attempt in result.members})
+        counted = result.tallies["cache-is-clean"].counted or result.members
+        sizes = sorted({attempt.view["steps"]["flush"]["values"]["dirty_kib"] for attempt in counted})
         assert f"| {' to '.join(map(str, sorted({sizes[0], sizes[-1]})))} " in row
         assert result.shown.location in shown
     assert [text in shown for text in ("steps.svg", "What happened", "cannot decrease memory limits")] == [True] * 3

@@ -16,6 +16,7 @@ from lab.report.tables.grids import Column, Grid, split
 from lab.report.tables.pivot import build_grids
 from lab.report.tables.pods import build_pod_grids
 from lab.results.grid import build_grid
+from lab.results.pool import pool_run
 from lab.results.reading import read_all
 from lab.results.tables import group_attempts
 from lab.stages.common.values.tables import Entry
@@ -34,7 +35,7 @@ def readings():
 
 def find(readings):
     claims = history.read(ROOT / "CLAIM.md").claims
-    return build_analyses(group_attempts(readings, EXPERIMENT), claims, EXPERIMENT)[0]
+    return build_analyses(group_attempts(pool_run(readings), EXPERIMENT), claims, EXPERIMENT)[0]
 
 
 def columns_of(analysis, stage, section="main"):
