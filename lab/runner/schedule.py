@@ -93,7 +93,7 @@ def set_parallel(plan: Plan, lab: Lab, requested: int | None, used_mib: int | No
 
     The number is ``requested`` (``--parallel``) if given, or else as many as there is room for. In both cases, a cloud
     account's limit can reduce it. ``used_mib`` is the expected memory usage of one local node; the default is the
-    node's full size.
+    node's full size. `lab try` passes it, and its nodes always share their CPUs.
     """
     if not lab.provider.several:
         return plan
@@ -102,7 +102,10 @@ def set_parallel(plan: Plan, lab: Lab, requested: int | None, used_mib: int | No
         return plan
     if lab.provider.is_local:
         node = lab.experiment.node
-        parallel = requested or min(wanted, count_parallel_nodes(used_mib or node.memory_mib, node.cpus))
+        fitting = count_parallel_nodes(used_mib or node.memory_mib, node.cpus)
+        if used_mib is None and needs_own_cpus(plan):
+            fitting = min(fitting, len(os.sched_getaffinity(0)) // node.cpus or 1)
+        parallel = requested or min(wanted, fitting)
         sets = cores.divide(cores.list_cores(), node.cpus, min(wanted, parallel), keeps_spare=requested is None)
         return replace(plan, parallel=parallel, cpu_sets=sets)
     # The preflight checks report an account that is full.
@@ -114,6 +117,11 @@ def set_parallel(plan: Plan, lab: Lab, requested: int | None, used_mib: int | No
     if requested and limit < wanted:
         lab.log(f"--parallel {requested} is reduced to {limit} to stay within the account's limit")
     return replace(plan, parallel=min(wanted, limit), node_limit=limit)
+
+
+def needs_own_cpus(plan: Plan) -> bool:
+    """Return whether a plan has ``steps`` or ``watch``, in which nodes that share their CPUs starve each other."""
+    return any(stage.find_starvation for stage in plan.stages)
 
 
 def count_parallel_nodes(memory_mib: int, vcpus: int) -> int:

@@ -51,6 +51,41 @@ def test_large_nodes_do_not_starve_each_other(monkeypatch, vcpus, nodes):
     assert schedule.count_parallel_nodes(4096, vcpus) == nodes
 
 
+@pytest.fixture
+def use_cpus(lab, monkeypatch):
+    """Return a function that gives this machine a number of CPUs, and ample memory."""
+    monkeypatch.setattr("psutil.virtual_memory", lambda: Mock(available=1 << 40))
+    lab.provider.several = True
+    return lambda count: monkeypatch.setattr(os, "sched_getaffinity", lambda pid: set(range(count)))
+
+
+@pytest.mark.parametrize("stage", ["steps", "watch"])
+@pytest.mark.parametrize(("cpus", "parallel"), [(1, 1), (2, 1), (3, 1), (4, 2), (16, 3)])
+def test_steps_and_watch_get_one_node_for_every_two_cpus(lab, use_cpus, stage, cpus, parallel):
+    use_cpus(cpus)
+    planned = schedule.set_parallel(plan(by_name["class"], by_name[stage], cells=THREE), lab, None)
+
+    [batch] = schedule.split_into_batches(planned, lab)
+    assert (batch.stages, batch.parallel) == (planned.stages, parallel)
+
+
+@pytest.mark.parametrize(
+    ("stage", "requested", "used_mib"),
+    [("class", None, None), ("steps", 2, None), ("watch", None, 500)],
+    ids=["another stage", "--parallel", "lab try"],
+)
+def test_other_runs_share_two_cpus(lab, use_cpus, stage, requested, used_mib):
+    use_cpus(2)
+    assert schedule.set_parallel(plan(by_name[stage], cells=THREE), lab, requested, used_mib).parallel == 2
+
+
+def test_the_estimate_follows_the_nodes_that_take_turns(lab, use_cpus):
+    use_cpus(2)
+    planned = plan(by_name["steps"], cells=(OLD, NEW))
+    alone, together = (estimate_duration(schedule.set_parallel(planned, lab, flag), lab) for flag in (None, 2))
+    assert alone == 2 * together
+
+
 def test_sets_are_disjoint_keep_siblings_together_and_leave_spare_cores():
     assert cores.divide(hyperthreaded(8), 2, 5, keeps_spare=True) == ({2, 3, 10, 11}, {4, 5, 12, 13}, {6, 7, 14, 15})
 

@@ -25,7 +25,14 @@ lazy from lab.runner.plan import STEPS, Plan
 lazy from lab.runner.prebuild import NodeBuildError
 lazy from lab.runner.rounds import credit_attempts, require_rounds
 lazy from lab.runner.run import run_plan
-lazy from lab.runner.schedule import assess_plan, drop_measured, keep_worker_threshold, list_reusable
+lazy from lab.runner.schedule import (
+    assess_plan,
+    drop_measured,
+    keep_worker_threshold,
+    list_reusable,
+    needs_own_cpus,
+    set_parallel,
+)
 lazy from lab.runner.validation import explain_uncommitted, list_warnings, require_releases, validate_settings
 
 
@@ -70,6 +77,9 @@ def _execute(flags: Flags) -> int:
     reused = list_reusable(standings)
     missing = [standing for standing in standings if standing.needs_run]
     pending = drop_measured(requested, reused)
+    is_local = lab.provider.is_local and not flags.is_remote
+    if is_local and pending.cells and needs_own_cpus(requested) and not needs_own_cpus(pending):
+        pending = set_parallel(pending, lab, flags.parallel)
     require_releases(pending, lab)
     cost = estimate_cost(pending, lab)
     _show_plan(describe_rental(cost, flags.nodes) + describe(pending, lab, cost, missing), pending, lab, flags)
