@@ -11,6 +11,7 @@ class Blame(enum.Enum):
 
     PODS = "the pods or the claim can have caused it"
     UNFINISHED_STEP = "a step did not finish on a node that had enough CPU time"
+    CRASH = "a component of Kubernetes crashed"
     LATER_CLAIM = "the claim was written later"
     ENDED_DOUBT = "today's files end the doubt about a stand-in"
     MACHINE = "the machine was busy or paused"
@@ -21,4 +22,4 @@ class Blame(enum.Enum):
     @property
     def counts(self) -> bool:
         """Whether it may hide a counterexample, so that no further attempt can make up for it."""
-        return self in (Blame.PODS, Blame.UNFINISHED_STEP)
+        return self in (Blame.PODS, Blame.UNFINISHED_STEP, Blame.CRASH)

@@ -4,11 +4,13 @@ import textwrap
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 
+from lab.claims.judge import CRASH
 from lab.core.blame import Blame
 from lab.core.formatting import count, group_pairs, join_with_and
 from lab.core.markdown import protect
 from lab.core.model import Judgement, Verdict
 from lab.report.versions import join_names, name_exactly
+from lab.results import recorded
 from lab.results.pool import Pool
 from lab.results.reading import Reading
 
@@ -81,8 +83,22 @@ def describe_folders(results: Sequence[Pool], locate: Locate = locate_in_results
             lines.append(f"The stage `{result.stage}` failed in {name_folders(failed, locate)}.")
             if result.has_unconfirmed_failure and (starvation := failed[0].starvation):
                 lines[-1] += f" That is not confirmed, because {starvation.describe()}."
+        lines += _quote_crashes(result, locate)
     failures = [attempt for result in results for attempt in _list_failed(result) if not attempt.starvation]
     return [*lines, MORE_TIME] if any(attempt.blame is Blame.UNFINISHED_STEP for attempt in failures) else lines
+
+
+def _quote_crashes(result: Pool, locate: Locate) -> Iterator[str]:
+    """Yield the first line of each crash that counts. A worse verdict of another attempt would otherwise hide it."""
+    crashed = [attempt for attempt in result.failed if attempt.blame is Blame.CRASH]
+    pairs = []
+    for attempt in crashed:
+        crash = recorded.read_json(attempt, f"raw/{CRASH}")
+        first_line, _, _ = crash.get("dump", "").partition("\n")
+        pairs.append(((crash.get("component", "a component"), first_line), attempt))
+    for (component, first_line), attempts in group_pairs(pairs).items():
+        quote = protect(textwrap.shorten(first_line, MAX_PROBLEM_CHARS).rstrip("."))
+        yield f"In {name_folders(attempts, locate)}, {component} crashed: {quote}."
 
 
 def advise_on_attempts(results: Sequence[Pool]) -> list[str]:

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import Any
 
-from lab.claims.judge import PAUSES, PROBLEM, VALID_STEPS, Judged
+from lab.claims.judge import CRASH, PAUSES, PROBLEM, VALID_STEPS, Judged
 from lab.core.blame import Blame
 from lab.core.model import DoubtKind, Judgement, ParseError, Raw, Verdict
 from lab.core.reads import Read
@@ -64,6 +64,8 @@ class Inquiry:
         """The cause of the problem with which the stage ended."""
         if PAUSES in self.raw:
             return Blame.MACHINE
+        if CRASH in self.raw:
+            return Blame.CRASH
         if VALID_STEPS in self.raw:
             return Blame.CONNECTION
         if UNSTARTABLE in self.raw:

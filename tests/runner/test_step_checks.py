@@ -105,6 +105,8 @@ def test_a_crash_is_stored_with_its_record_even_in_the_first_step(scene, checks,
     assert json.loads(reading.raw()[CRASH]) == {"component": "kubelet", "dump": "panic: nil map"}
     assert reading.raw()[VALID_STEPS] == f"{valid}\n"
     assert reading.problem == str(PANIC)
+    assert reading.blame is Blame.CRASH
+    assert all(judgement.counts for judgement in reading.judgements)
 
 
 def test_another_exit_has_no_such_record(scene):

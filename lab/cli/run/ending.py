@@ -5,8 +5,10 @@ from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 
+from lab.claims.judge import CRASH
 from lab.cli.options.run import Flags
 from lab.cli.run_again import format_run
+from lab.core.blame import Blame
 from lab.core.formatting import group_pairs
 from lab.core.model import Cell, LabError, ParseError
 from lab.parsers.starvation import Waits
@@ -22,6 +24,7 @@ from lab.runner.schedule import assess_plan, list_reusable
 
 CONTINUE = "continue the run."
 CORRECT = "correct the experiment. With the same files, no further attempt ends this UNKNOWN."
+INVESTIGATE = f"look into the crash. Its stack begins in raw/{CRASH} of the attempt, and no further attempt undoes it."
 REPAIR = "remove the cause above, and measure what is missing."
 LAST_LINES = 4
 """How much the ending repeats of a log that an error quotes."""
@@ -60,11 +63,11 @@ class RunEnding:
         That is so for ``shown_cause``, and for an error that a stage has stored as its own problem. The last
         entries name the rounds that stored nothing.
         """
-        stored = {(reading.cell, reading.problem) for reading in self.readings}
+        stored = {(reading.cell, _get_first_line(reading.problem)) for reading in self.readings}
         failures = [
             failure
             for failure in self._list_failures()
-            if failure.cause != shown_cause and (failure.cell, failure.cause) not in stored
+            if failure.cause != shown_cause and (failure.cell, _get_first_line(failure.cause)) not in stored
         ]
         by_cause = group_pairs((_shorten(failure, is_anonymous=True), failure) for failure in failures)
         lines = []
@@ -90,6 +93,8 @@ class RunEnding:
         standings = require_rounds([standing for group in groups for standing in group.standings], self.plan)
         unfinished = list_unmeasured(list_reusable(standings), self.plan)
         if not unfinished:
+            if any(failed.blame is Blame.CRASH for reading in self.readings for failed in reading.failed):
+                return [f"Next: {INVESTIGATE}"]
             return [] if all(reading.is_complete for reading in self.readings) else [f"Next: {CORRECT}"]
         names = {stage for _, stage in unfinished}
         stages = [stage.name for stage in self.plan.stages if stage.name in names]
@@ -134,6 +139,10 @@ def list_unmeasured(attempts: Sequence[Pool], plan: Plan) -> list[tuple[Cell, st
     return [place for place in planned if place not in stored]
 
 
+def _get_first_line(error: str) -> str:
+    return error.partition("\n")[0]
+
+
 def _shorten(failure: CellFailure, *, is_anonymous: bool) -> str:
     """Return the first and the last lines of a cause. The run has printed all of it, unless it is that of a build."""
     cause = failure.anonymous_cause if is_anonymous and failure.anonymous_cause else failure.cause
@@ -144,7 +153,11 @@ def _shorten(failure: CellFailure, *, is_anonymous: bool) -> str:
 
 
 def _was_starved_beside_others(reading: Reading) -> bool:
-    if reading.is_complete or reading.extra.get("side_by_side", 1) == 1:
+    if reading.extra.get("side_by_side", 1) == 1:
+        return False
+    if reading.starvation and reading.exit_code:
+        return True
+    if reading.is_complete:
         return False
     # The verdicts have reported damaged samples.
     with suppress(ParseError):

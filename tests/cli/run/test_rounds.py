@@ -253,6 +253,47 @@ def test_a_failed_round_that_stored_an_attempt_is_not_called_empty(race, node):
     assert "On v1.37.1, round 2 stored no attempt of steps." in race.lab("run", *NEW, "--reps", "3")[1]
 
 
+@pytest.mark.parametrize(
+    ("outcomes", "verdict"),
+    [
+        (["won", "won", "won"], "held in 3 of 3"),
+        (["crash", "crash", "won"], "unknown in 2 of 3"),
+        (["crash", "crash", "lost"], "falsified in 1 of 3"),
+        (["crash", "crash", "crash"], "unknown in 3 of 3"),
+    ],
+)
+def test_crashes_count_and_are_quoted(race, node, experiment, outcomes, verdict):
+    experiment.write(CLAIM.replace("when:", "headline: Nobody loses the race\nwhen:"))
+    race.outcomes = outcomes
+    has_crashed = "crash" in outcomes
+
+    code, output = race.lab("run", *NEW, "--reps", "3")
+
+    assert code == (EXIT_NODE if has_crashed else EXIT_OK)
+    summary = Path("results/summary.md").read_text()
+    assert verdict in summary
+    for report in (" ".join(output.split()), summary):
+        assert ("Nobody loses the race" in report) != has_crashed
+        assert ("kubelet crashed: panic: assignment to entry in nil map." in report) == has_crashed
+        assert "deadline_s" not in report
+    assert "goroutine" not in summary
+    assert "The run failed" not in output
+    assert ("Next: look into the crash" in output) == has_crashed
+    assert race.plan(*NEW, "--reps", "3", "--missing")["nodes"] == 0
+
+
+def test_nodes_share_their_cpus_if_missing_reuses_the_steps(race, node, monkeypatch):
+    node.several = True
+    monkeypatch.setattr(os, "sched_getaffinity", lambda pid: {0, 1})
+    monkeypatch.setattr("psutil.virtual_memory", lambda: Mock(available=1 << 40))
+
+    race.lab("run", *BOTH)
+    race.lab("run", *BOTH, "--stages", "class,steps", "--missing")
+
+    attempts = race.list_attempts() + race.list_attempts("class")
+    assert [attempt.extra["side_by_side"] for attempt in attempts] == [1, 1, 2, 2]
+
+
 def test_no_round_follows_a_node_that_does_not_start_or_is_left_behind(race, node):
     node.fails = NodeError("it does not boot")
     assert (race.lab("run", *NEW, "--reps", "3")[0], node.count_nodes()) == (EXIT_NODE, 1)
