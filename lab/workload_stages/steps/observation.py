@@ -26,6 +26,7 @@ from lab.workload_stages.pod_history.timeline import Event, File, Kind, PeriodOu
 from lab.workload_stages.steps.answers import NO_EFFECT
 from lab.workload_stages.steps.changes import CHANGES_FILE, ChangeReader
 from lab.workload_stages.steps.containers import Ending, StepContainer, read_containers
+from lab.workload_stages.steps.late_values import UNFINISHED_LOADS_FILE, check_loads
 from lab.workload_stages.steps.pod_events import (
     EventTracker,
     PodEvents,
@@ -47,6 +48,7 @@ PER_STEP = (
     inside.INSIDE_FILE,
     container_logs.LOGS_FILE,
     SAMPLES_FILE,
+    UNFINISHED_LOADS_FILE,
 )
 
 
@@ -153,6 +155,8 @@ class Snapshot:
     has_gap: bool = False
     """Whether the watch may have missed a change of a pod since the previous snapshot."""
     samples: StepSamples | None = None
+    unfinished_loads: Sequence[str] = ()
+    """The containers, such as ``web/app``, that had not taken their memory at the step's deadline."""
 
     def select(self, kind: Kind) -> list[Event]:
         return [event for event in self.events if event.kind is kind]
@@ -371,7 +375,9 @@ def _parse_snapshot(
     def locate(name: str) -> File:
         return f"{number}-{name}", files[name]
 
-    observed = parse_snapshot(files, f"{number}-").pods
+    unfinished_loads = tuple(files.get(UNFINISHED_LOADS_FILE, "").split())
+    load_doubt = check_loads(unfinished_loads)
+    observed = parse_snapshot(files, f"{number}-", load_doubt).pods
     listed = {name: pod.listed for name, pod in observed.items() if pod.listed}
     statuses = None
     has_gap = OldRule.ONLY_SNAPSHOTS not in files
@@ -395,11 +401,13 @@ def _parse_snapshot(
     counts_unstarted = OldRule.UNSTARTED_RESTARTS in files
     adjusted = tracker.adjust(events, statuses or (), list(listed.values()))
     doubts = find_step_doubts(files, is_watched=statuses is not None, has_gap=has_gap)
+    if load_doubt:
+        doubts = {**doubts, Kind.OOM_KILL: load_doubt}
     limited = find_limited_pods(files)
     sampled = None
     if SAMPLES_FILE in files:
         sampled = samples.read(*locate(SAMPLES_FILE), timeline.names, time_s)
-        sampled = add_kills(sampled, events, timeline.single_container_uids)
+        sampled = add_kills(replace(sampled, usage_doubt=load_doubt), events, timeline.single_container_uids)
 
     def select_events(name: str, late: Starvation | None = None) -> PodEvents:
         pod_events = [event for event in adjusted if event.pod == name]
@@ -443,6 +451,7 @@ def _parse_snapshot(
         time_s=time_s,
         has_gap=has_gap,
         samples=sampled,
+        unfinished_loads=unfinished_loads,
     )
 
 

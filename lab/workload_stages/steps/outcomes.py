@@ -35,6 +35,8 @@ def describe_outcome(step: StepResult, before: Snapshot | None, labels: Labels) 
     if step.snapshot:
         by_fate = group_pairs(dict.fromkeys(_list_fates(step, step.snapshot, before)))
         parts += [f"{fate}: {_name_pods(names, labels)}" for fate, names in by_fate.items()]
+        if step.snapshot.unfinished_loads:
+            parts.append(f"unfinished load: {', '.join(step.snapshot.unfinished_loads)}")
         parts += _list_node_changes(step.snapshot, before)
     return "; ".join(parts) or ("accepted" if step.action in _REQUESTS else "done")
 

@@ -29,6 +29,7 @@ from lab.workload_stages.steps.answers import ActionResult
 from lab.workload_stages.steps.chart import draw
 from lab.workload_stages.steps.compared_values import iter_compared
 from lab.workload_stages.steps.components import list_restarts
+from lab.workload_stages.steps.late_values import UNFINISHED_LOADS_FILE
 from lab.workload_stages.steps.observation import StepResults, parse
 from lab.workload_stages.steps.pod_watch import PodWatch, watch_pods
 from lab.workload_stages.steps.report import notes, tables
@@ -142,7 +143,7 @@ def _wait_for_effect(ctx: StageContext, number: int, step: Step, answer: ActionR
     loads = load_wait.select_loads(ctx.experiment, number)
     if loads and (unfinished := load_wait.wait_for_loads(ctx, loads, deadline)):
         ctx.progress(f"unfinished loads: {', '.join(unfinished)}")
-        ctx.save(f"{number}-unfinished-loads.txt", "".join(f"{name}\n" for name in unfinished))
+        ctx.save(f"{number}-{UNFINISHED_LOADS_FILE}", "".join(f"{name}\n" for name in unfinished))
 
 
 def _list_stamped_pods(experiment: Experiment) -> tuple[str, ...]:

@@ -37,6 +37,7 @@ from lab.workload_stages.pod_history.containers import sum_restarts
 from lab.workload_stages.pod_history.timeline import UNKNOWN_CONTAINER, Event, Kind
 from lab.workload_stages.steps.containers import Ending, StepContainer, add_samples, read_gone_containers
 from lab.workload_stages.steps.hangs import check_hangs, view_hangs
+from lab.workload_stages.steps.late_values import check_loads
 from lab.workload_stages.steps.observation import (
     CommandResult,
     GonePod,
@@ -65,6 +66,10 @@ def _check_phase(pod: PodSnapshot) -> UnknownPart | None:
     if pod.is_phase_outdated:
         return _check_kills(pod) or OUTDATED_PHASE
     return _check_starvation(pod)
+
+
+def _check_loads(state: Snapshot) -> UnknownPart | None:
+    return check_loads(state.unfinished_loads)
 
 
 def _check_kill(container: StepContainer) -> UnknownPart | None:
@@ -378,12 +383,14 @@ STATE = Record[Snapshot](
             lambda state: f"{state.number}-available.txt:1",
             unit="MiB",
             rule=SAMPLED,
+            why_unknown=_check_loads,
         ),
         Field(
             "killed",
             lambda state: _list_pods(state, Kind.OOM_KILL),
             lambda state: state.locate_first(Kind.OOM_KILL),
             quantity="OOM-killed pods",
+            why_unknown=_check_loads,
             shape=lambda keys: PodNames(),
         ),
         Field(
@@ -391,6 +398,7 @@ STATE = Record[Snapshot](
             _list_killed_containers,
             lambda state: state.locate_first(Kind.OOM_KILL),
             quantity="OOM-killed containers",
+            why_unknown=_check_loads,
             shape=lambda keys: PodNames(has_containers=True),
         ),
         Field(
