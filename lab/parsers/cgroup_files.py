@@ -43,6 +43,7 @@ class CgroupFile:
     name: str
     text: str
     content: Content
+    source: RawLine
 
     def view(self) -> str | CompleteRecord:
         """Return what claims read."""
@@ -92,7 +93,7 @@ def _parse_file(name: str, lines: Sequence[Sourced]) -> CgroupFile:
         if names.fullmatch(name):
             with suppress(ValueError):
                 content = _index(entry for line in lines for entry in parse_line(str(line.value).split(), line.source))
-    return CgroupFile(name=name, text=text, content=content)
+    return CgroupFile(name=name, text=text, content=content, source=source)
 
 
 def _parse_flat(words: Sequence[str], source: RawLine) -> Entries:

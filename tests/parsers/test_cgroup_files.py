@@ -171,6 +171,12 @@ def test_each_value_is_exported_with_its_own_line():
     assert rows["cpu_pressure full avg10"] == (62.42, "files.txt:2")
 
 
+def test_an_empty_file_has_a_row_too():
+    files = parse_cgroup_files(f"{CGROUPS}{POD}/io.max\n{CGROUPS}{POD}/cpuset.cpus\n", "files.txt")[POD]
+    rows = {row.quantity: (row.value, row.source) for row in CGROUP_FILES.list_values(ObservedCgroup(more=files))}
+    assert (rows["io_max"], rows["cpuset_cpus"]) == (("none", "files.txt:1"), ("none", "files.txt:2"))
+
+
 def drop_sources(content):
     return content.value if isinstance(content, Sourced) else {key: drop_sources(item) for key, item in content.items()}
 

@@ -70,7 +70,8 @@ def _declare_file(file: str) -> Field[ObservedCgroup]:
 def _declare_additional_file(name: str) -> Field[ObservedCgroup]:
     return Field(
         name,
-        lambda cgroup: cgroup.more[name].content,
+        lambda cgroup: cgroup.more[name].content if cgroup.more[name].text else "",
+        lambda cgroup: cgroup.more[name].source,
         rule=_choose_rule(name),
         view=lambda cgroup: cgroup.more[name].view(),
         why_unknown=lambda cgroup: None if _choose_rule(name) is SETTING else cgroup.usage_doubt,
