@@ -185,8 +185,10 @@ def _explain_verdicts(analysis: Analysis) -> Paragraph:
     attempts = [attempt for result in analysis.group.current_attempts for attempt in result.members]
     counted = [judgement for attempt in attempts for judgement in attempt.judgements if judgement.counts]
     later = list(dict.fromkeys(f"`{judgement.claim}`" for judgement in counted if judgement.is_later))
-    exception = f", except for {join_with_and(later)}: written later, and falsified by an earlier attempt"
-    return Paragraph(f"{RECORDED_BEFORE}{exception if later else ''}. {HOW_TO_READ}")
+    if not later:
+        return Paragraph(f"{RECORDED_BEFORE}. {HOW_TO_READ}")
+    exception = f"except for {join_with_and(later)}: written later, and falsified by an earlier attempt"
+    return Paragraph(f"{RECORDED_BEFORE}, {exception}. {HOW_TO_READ}")
 
 
 def _build_claim_tables(analysis: Analysis) -> Iterator[Block]:

@@ -412,10 +412,8 @@ def test_a_counterexample_with_other_steps_is_named_if_it_knew_what_falsifies_th
 
 
 def test_a_cpu_counter_is_left_out_after_a_starved_step_even_if_it_holds(session, monkeypatch):
-    counters = {"cpu.stat": "usage_usec 5\nnr_throttled 0\n"}
-    records = map(json.loads, RAW["1-cgroups.jsonl"].splitlines())
-    records = [{**record, "files": record["files"] | counters} if "files" in record else record for record in records]
-    monkeypatch.setitem(RAW, "1-cgroups.jsonl", "".join(f"{json.dumps(record)}\n" for record in records))
+    level = json.loads(RAW["1-cgroups.jsonl"].splitlines()[1])
+    monkeypatch.setitem(RAW, "1-files.txt", f"/sys/fs/cgroup{level['path']}/cpu.stat:nr_throttled 0\n")
     Path("manifests/cases.toml").write_text(f'{CASES}\n[stages.steps]\nfiles = ["cpu.stat"]\n')
     session.experiment.write(write_claim("calm", "steps.race.pods.server.pod.cpu_stat.nr_throttled == 0"))
 
