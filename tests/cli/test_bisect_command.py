@@ -42,11 +42,16 @@ def test_releases_are_searched_in_version_order(bisect, node, capfd, flags):
     assert f"Up to {node.count_nodes()} nodes" in err
 
 
-def test_a_verdict_that_rests_on_a_stand_in_stops_the_search(bisect, capfd, monkeypatch):
+def test_a_verdict_that_rests_on_a_stand_in_stops_the_search(bisect, node, capfd, monkeypatch):
     doubt = Doubt(kind=DoubtKind.STAND_IN, cause="the lab replaces the program")
     monkeypatch.setattr("lab.claims.checks.find_stand_in_doubts", lambda *arguments: [doubt])
     assert main(bisect) == EXIT_USAGE
     assert "warning: the lab replaces the program" in capfd.readouterr().err
+    booted = node.count_nodes()
+
+    assert main(bisect) == EXIT_USAGE
+
+    assert node.count_nodes() == booted, "no further attempt can end an UNKNOWN that counts"
 
 
 @pytest.mark.exhaustive

@@ -422,3 +422,28 @@ def test_a_cpu_counter_is_left_out_after_a_starved_step_even_if_it_holds(session
 
     assert "cpu_stat is not known, because the node was starved" in starved
     assert "✅ held in 1 of 1" in session.summary
+
+
+def test_an_added_counterexample_counts_although_another_claim_is_newer(session, tmp_path):
+    session.run(FAILURE, "--results", str(tmp_path / "colleague"))
+    session.experiment.write(RACE + write_claim("late", "steps.race.output != 'crash'"))
+    session.run(SUCCESS)
+
+    output = session.lab("summary", "--add", str(tmp_path / "colleague"))
+
+    assert "not counted" not in output
+    assert "❌ falsified in 1 of 2" in session.summary
+
+
+def test_a_search_measures_an_unconfirmed_release_once_more(session, node, tmp_path):
+    for release in ("v1.37.1", "v1.37.2"):
+        (tmp_path / "artifacts" / release).mkdir(parents=True)
+    bisect = ["bisect", ".", "v1.37.1", "v1.37.2", "--artifacts", str(tmp_path / "artifacts")]
+    session.run(SLOW_FAILURE)
+    session.outcome = FAILURE
+
+    session.lab(*bisect)
+    output = session.lab(*bisect)
+
+    assert "v1.37.1: FALSIFIED in 2 of 2" in output
+    assert node.count_nodes() == 3
