@@ -85,8 +85,8 @@ def lay_out(analyses: Sequence[Analysis], grid: ResultGrid[Reading], notes: str)
     else:
         yield from _tell([lead, *_list_opening_headlines(first, answer)], "lead")
     yield from _say([first.describe_run()], "soft")
-    yield from _lay_out_overview(first, answer, describe_further_kinds([first], analyses), is_first=True)
-    yield from _list(describe_counterexamples(grid))
+    other_results = [*describe_further_kinds([first], analyses), *describe_counterexamples(grid)]
+    yield from _lay_out_overview(first, answer, other_results, is_first=True)
     runs = [*describe_newest_run(first, grid), *describe_omissions(grid), *suggest_missing(grid)]
     runs += describe_reference(first, grid)
     yield from _say([*runs, "Other results follow at the end" if elsewhere else ""], "soft")
@@ -149,7 +149,7 @@ def _tell(statements: Iterable[Answer], style: str = "") -> Iterator[Block]:
 
 
 def _lay_out_overview(
-    analysis: Analysis, answer: Answer, further_kinds: Sequence[str], *, is_first: bool
+    analysis: Analysis, answer: Answer, other_results: Sequence[str], *, is_first: bool
 ) -> Iterator[Block]:
     """The lines about ``further_kinds`` follow the first table, and precede all that is collapsed."""
     cells, further_cells = split_cells(analysis)
@@ -164,7 +164,7 @@ def _lay_out_overview(
     yield from _say([article.describe_other_pods(analysis.stages_with_other_pods)])
     yield from effects or verdicts
     yield from _say(describe_cpu_caveat(analysis))
-    yield from _list(further_kinds)
+    yield from _list(other_results)
     if effects and not is_collapsed:
         yield from verdicts
     yield from failures

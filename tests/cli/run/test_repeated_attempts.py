@@ -431,7 +431,7 @@ def test_an_added_counterexample_counts_although_another_claim_is_newer(session,
 
     output = session.lab("summary", "--add", str(tmp_path / "colleague"))
 
-    assert "not counted" not in output
+    assert "0 not counted" in output
     assert "❌ falsified in 1 of 2" in session.summary
 
 
