@@ -15,7 +15,7 @@ from dataclasses import dataclass
 from functools import lru_cache
 from statistics import median
 
-from lab.core.formatting import count
+from lab.core.formatting import count, group_pairs
 from lab.core.model import ParseError
 from lab.parsers.starvation import LOAD_FILE, MOST_CONFINED_CPUS, Waits
 from lab.report.changes.quantities import Quantity, classify_change
@@ -44,7 +44,8 @@ def can_explain(
 ) -> bool:
     """Return whether the slower side, without the time that it lost to other work, may be as fast as the other.
 
-    ``attempts`` has the attempt of each time. It is empty for published values.
+    ``attempts`` has the attempt of each time, and is empty for published values. Each attempt must be explained: if
+    one was as slow on cores of its own, the difference is real.
     """
     slower = int(median(times[1]) > median(times[0]))
     if not attempts[slower]:
@@ -56,7 +57,11 @@ def can_explain(
         alone = [time_s / MOST_CONFINED_CPUS for time_s in alone]
     if alone == list(times[slower]):
         return False
-    return median(alone) <= median(faster) or classify_change(alone, faster, rule) != "changed"
+    by_attempt = group_pairs((attempt.path, time_s) for attempt, time_s in zip(attempts[slower], alone, strict=True))
+    return all(
+        median(of_attempt) <= median(faster) or classify_change(of_attempt, faster, rule) != "changed"
+        for of_attempt in by_attempt.values()
+    )
 
 
 def _estimate_alone(time_s: float, attempt: Reading) -> float:

@@ -230,6 +230,7 @@ def _collect_effects(cell: Cell, analyses: Sequence[Analysis]) -> dict[str, Effe
             effect = read_effect(row.claim, result if result.are_attempts_repetitions else pool([result.shown]))
             times = frozenset(name for name in _list_names(shown[row.label]) if name.endswith(SECONDS))
             reads_samples = SAMPLES in _list_names(shown[row.label])
+            measured = [value for value in effect.values if value.shown]
             effects[row.label] = EffectValue(
                 text=effect.text,
                 good=effect.is_good,
@@ -237,6 +238,8 @@ def _collect_effects(cell: Cell, analyses: Sequence[Analysis]) -> dict[str, Effe
                 is_reference=analysis.group.is_reference,
                 times=times,
                 reads_samples=reads_samples,
+                points=tuple(value.text if value.number is None else value.number for value in measured),
+                has_good=any(value.is_good for value in measured),
             )
     return effects
 
