@@ -151,7 +151,7 @@ def _tell(statements: Iterable[Answer], style: str = "") -> Iterator[Block]:
 def _lay_out_overview(
     analysis: Analysis, answer: Answer, other_results: Sequence[str], *, is_first: bool
 ) -> Iterator[Block]:
-    """The lines about ``further_kinds`` follow the first table, and precede all that is collapsed."""
+    """The lines about ``other_results`` follow the first table, and precede all that is collapsed."""
     cells, further_cells = split_cells(analysis)
     effects = build_effects(analysis, cells, is_linked=is_first)
     claims = [*_build_claim_tables(analysis), *_list(remarks.list_misses(analysis), "soft")]
