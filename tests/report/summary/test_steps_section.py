@@ -6,6 +6,7 @@ import pytest
 
 from lab.claims.language import parse_claims
 from lab.cli.reader import open_results
+from lab.report.effect_values import select_attempts
 from lab.report.ending.tables import build_stage_tables
 from lab.report.page import html
 from lab.report.summary import markdown, pictures
@@ -43,9 +44,10 @@ def test_repeated_attempts_have_only_the_claimed_values_the_chart_and_the_steps_
     analysis, grid = stored
     shown, details = split_section(analysis, grid)
 
+    (claim,) = [claim for claim in analysis.claims if "dirty_kib" in claim.predict]
     row = "".join(line for line in shown.splitlines() if "values dirty_kib" in line)
     for result in analysis.group.tables["steps"].attempts:
-        counted = result.tallies["cache-is-clean"].counted or result.members
+        counted = select_attempts(claim, result)
         sizes = sorted({attempt.view["steps"]["flush"]["values"]["dirty_kib"] for attempt in counted})
         assert f"| {' to '.join(map(str, sorted({sizes[0], sizes[-1]})))} " in row
         assert result.shown.location in shown
