@@ -46,6 +46,13 @@ def test_a_line_breaks_at_a_restart_and_at_a_gap():
     assert list_levels(series.trace([step], "web", "app", WORKING_SET)) == [1, 1, None, 1, None, 1]
 
 
+def test_a_line_never_runs_back_in_time():
+    steps = [
+        read_step({at: [sample_cgroup("u", "app", current=at * MIB)] for at in times}) for times in ((1, 4), (2, 3))
+    ]
+    assert list_levels(series.trace(steps, "web", "app", WORKING_SET)) == [1, 2, 3, 4]
+
+
 def test_a_kill_is_marked_at_the_usage_before_it():
     line = [(1, 300.0), (2, 550.0), (3, 2.0), (3, math.nan)]
     assert [series.find_level(line, time_s) for time_s in (0, 2.9, 9)] == [300, 550, 2]

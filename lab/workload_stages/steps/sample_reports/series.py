@@ -77,18 +77,22 @@ def _iter_cgroups(attempts: Sequence[StepResults]) -> Iterator[tuple[tuple[str, 
 
 def trace(steps: Sequence[StepSamples], pod: str, container: str, quantity: SampledQuantity) -> Line:
     """Return a quantity over time, with memory in MiB. The line breaks at a restart, at a gap and without a limit."""
-    line: Line = []
-    previous = None
+    points = []
     for step in steps:
         is_withheld = step.check_starvation(quantity, pod) is not None
-        for sample, value in quantity.select(step.cgroups.get((pod, container), ())):
-            if previous and (previous.instance != sample.instance or sample.time_s - previous.time_s > LONGEST_GAP_S):
-                line.append((previous.time_s, math.nan))
-            previous = sample
-            if is_withheld or not isinstance(value, int | float):
-                line.append((sample.time_s, math.nan))
-            else:
-                line.append((sample.time_s, value / MIB if quantity.unit == BYTES else value))
+        selected = quantity.select(step.cgroups.get((pod, container), ()))
+        points += [(sample, None if is_withheld else value) for sample, value in selected]
+    line: Line = []
+    previous = None
+    # The sample of an OOM kill can be later than the first samples of the next step.
+    for sample, value in sorted(points, key=lambda point: point[0].time_s):
+        if previous and (previous.instance != sample.instance or sample.time_s - previous.time_s > LONGEST_GAP_S):
+            line.append((previous.time_s, math.nan))
+        previous = sample
+        if isinstance(value, int | float):
+            line.append((sample.time_s, value / MIB if quantity.unit == BYTES else value))
+        else:
+            line.append((sample.time_s, math.nan))
     return line
 
 
