@@ -172,8 +172,8 @@ def test_missing_reuses_the_counterexample_until_its_folder_is_moved(session):
     failed, _ = session.folders
 
     session.run(SUCCESS, "--missing", code=EXIT_FALSIFIED)
-    assert failed in session.lab("export", "values.csv")
-    assert "failure" in Path("values.csv").read_text()
+    session.lab("export", "values.csv")
+    assert f"race: output,failure,,{Path(failed).name},race" in Path("values.csv").read_text()
     Path("results", failed).rename("moved")
 
     assert "The race ends with success" in session.run(SUCCESS, "--missing")
