@@ -41,8 +41,7 @@ def _choose_lists(step: StepSamples, kill: Event, *, is_alone: bool) -> Iterator
 
 
 def _find_peak(quantity: SampledQuantity, samples: Sequence[CgroupSample]) -> int:
-    sizes = [value for _, value in quantity.select(samples) if isinstance(value, int)]
-    return max(sizes, default=0)
+    return max((int(value or 0) for _, value in quantity.select(samples)), default=0)
 
 
 def _build_sample(kill: Event, container: str, quantities: Sequence[SampledQuantity]) -> CgroupSample:
