@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Iterator
+from functools import lru_cache
 
 import pandas as pd
 
@@ -80,8 +81,10 @@ def _has_several_tables(grid: ResultGrid[Reading]) -> bool:
 
 def _escape(value: object) -> object:
     """Escape control characters, and prefix an apostrophe to text that a spreadsheet would evaluate as a formula."""
-    if not isinstance(value, str):
-        return value
-    if _FORMULA.match(value):
-        return "'" + printable(value)
-    return printable(value)
+    return _escape_text(value) if isinstance(value, str) else value
+
+
+@lru_cache(maxsize=4096)
+def _escape_text(text: str) -> str:
+    """Samples repeat the same names thousands of times. With the cache, their rows also share one string."""
+    return f"'{printable(text)}" if _FORMULA.match(text) else printable(text)

@@ -27,7 +27,7 @@ def test_without_samples_there_are_no_rows():
 def test_a_step_has_its_start_its_samples_and_its_end(files):
     rows = [row for row in iter_rows(STAGE.parse(SAMPLED | files)) if row.step == "loop"]
 
-    start, *_, end = rows
+    start, end = (row for row in rows if row.quantity.startswith("step "))
     times = [row.time_s for row in rows if row.quantity == "loop: samples available_mib"]
     assert (start.quantity, start.value, end.quantity, end.value) == ("step start", 2, "step end", 2)
     assert times == pytest.approx([start.time_s, start.time_s + 1, start.time_s + 2])

@@ -25,11 +25,11 @@ def iter_rows(results: StepResults) -> Iterator[Value]:
         rows = [Value(pod="", quantity="step start", value=step.number, time_s=period.start_s)]
         for event in step.snapshot.events:
             rows += _list_event_rows(event)
-        rows += _iter_sample_rows(step.name, period)
         rows.append(Value(pod="", quantity="step end", value=step.number, time_s=period.end_s))
         for row in rows:
             time_s = None if row.time_s is None else round(row.time_s - origin_s, 3)
             yield replace(row, step=step.name, time_s=time_s)
+        yield from _iter_sample_rows(step.name, period, origin_s)
 
 
 def _list_event_rows(event: Event) -> list[Value]:
@@ -47,7 +47,7 @@ def _list_event_rows(event: Event) -> list[Value]:
     ]
 
 
-def _iter_sample_rows(step: str, period: StepSamples) -> Iterator[Value]:
+def _iter_sample_rows(step: str, period: StepSamples, origin_s: float) -> Iterator[Value]:
     for pod, name, quantity, samples in _list_series(period):
         is_withheld = period.check_starvation(quantity, pod) is not None
         for sample, value in quantity.select(samples):
@@ -58,7 +58,8 @@ def _iter_sample_rows(step: str, period: StepSamples) -> Iterator[Value]:
                 unit="" if isinstance(value, str) else quantity.unit,
                 source=sample.source,
                 is_withheld=is_withheld,
-                time_s=sample.time_s,
+                step=step,
+                time_s=round(sample.time_s - origin_s, 3),
             )
 
 
