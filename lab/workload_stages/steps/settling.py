@@ -5,12 +5,13 @@ import time
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
+from typing import Any
 
 from lab.core.model import JSON, NodeError, ParseError
 from lab.experiment.model import Experiment
 from lab.experiment.schema import NODE
 from lab.kubernetes.client.status import NOT_CREATED, Condition, StateDetails, Status, read_status
-from lab.manifest.workloads import get_limits, list_containers
+from lab.manifest.workloads import get_mapping, list_containers
 from lab.rules.quantities import parse_quantity
 from lab.stages.common.collecting.context import StageContext
 from lab.stages.common.collecting.startup import CONFIRM_S, START_ERRORS, StartWatch, Stuck, StuckCause
@@ -160,9 +161,21 @@ def _get_resize_state(pod: JSON, status: Status) -> str:
     pending = status.find("PodResizePending")
     observed = pending.observed_generation if pending.type else status.observed_generation
     is_outdated = observed is not None and observed < pod["metadata"].get("generation", 0)
-    if status.find("PodResizeInProgress").type or is_outdated:
+    if _is_resize_in_progress(pod, status) or is_outdated:
         return RESIZING
     return RESIZE_PENDING if pending.type else ""
+
+
+def _is_resize_in_progress(pod: JSON, status: Status) -> bool:
+    """With memory such as ``1.2Gi``, only an error in the condition counts, and the containers' resources decide.
+
+    The kubelet records what it has applied in whole bytes, and clears the condition only if that equals the spec
+    (``IsPodResizeInProgress``). On v1.37.1, it stayed after both cgroups had their new limits.
+    """
+    condition = status.find("PodResizeInProgress")
+    if not condition.type:
+        return False
+    return bool(condition.reason) or not any(map(_has_fractional_memory, _list_resources(pod["spec"])))
 
 
 def _list_remaining(pod: JSON, status: Status) -> list[JSON]:
@@ -205,24 +218,33 @@ def _is_same_amount(resource: str, actual: str, desired: str) -> bool:
     return difference < 1 if resource == "memory" else difference == 0
 
 
+def _has_fractional_memory(resources: Mapping[str, Any]) -> bool:
+    """Return whether the request or the limit has a fraction of a byte."""
+    for kind in ("requests", "limits"):
+        with suppress(ParseError):
+            if not parse_quantity(get_mapping(resources, kind).get("memory", 0)).is_integer():
+                return True
+    return False
+
+
+def _list_resources(spec: JSON) -> list[Mapping[str, Any]]:
+    return [get_mapping(container, "resources") for container in list_containers(spec)]
+
+
 def resizes_fractional_limit(experiment: Experiment) -> bool:
-    """Return whether a step resizes a pod in which a container has or gets a memory limit with a fraction of a byte."""
-    limits: list[Mapping[str, object]] = []
+    """Return whether a step resizes a pod in which a container has or gets memory with a fraction of a byte."""
+    resources: list[Mapping[str, Any]] = []
     for step in experiment.steps:
         pod = None
         if step.resize:
             pod = step.resize.pod
             if step.resize.level == "container":
-                limits.append(step.resize.limits or {})
+                resources.append({"requests": step.resize.requests, "limits": step.resize.limits})
         elif step.patch and step.patch.subresource == "resize":
             pod = step.patch.pod
         if pod and pod in experiment.pods:
-            limits += map(get_limits, list_containers(experiment.render_spec(pod)))
-    for entry in limits:
-        with suppress(ParseError):
-            if not parse_quantity(str(entry.get("memory", 0))).is_integer():
-                return True
-    return False
+            resources += _list_resources(experiment.render_spec(pod))
+    return any(map(_has_fractional_memory, resources))
 
 
 def _has_pod_limits(spec: JSON, status: Status) -> bool:

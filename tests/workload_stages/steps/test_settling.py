@@ -70,6 +70,25 @@ def test_a_memory_limit_is_applied_in_whole_bytes(resource, desired, reported, e
     assert get_transient_state(resized) == expected
 
 
+@pytest.mark.parametrize(
+    ("memory", "reported_cpu", "reason", "expected"),
+    [
+        ("1288490188800m", "1", "", ""),
+        ("1288490188800m", "500m", "", "is being resized"),
+        ("1288490188800m", "1", "Error", "is being resized"),
+        ("1288490189", "1", "", "is being resized"),
+    ],
+)
+def test_the_condition_that_a_fractional_limit_leaves_behind_is_ignored(memory, reported_cpu, reason, expected):
+    resized = pod(
+        containerStatuses=container("app", {"limits": {"cpu": reported_cpu, "memory": "1288490189"}}),
+        conditions=[{"type": "PodResizeInProgress", "observedGeneration": 3, "reason": reason}],
+    )
+    resized["spec"]["containers"] = [{"name": "app", "resources": {"limits": {"cpu": "1", "memory": memory}}}]
+
+    assert get_transient_state(resized) == expected
+
+
 @pytest.fixture
 def ctx(monkeypatch):
     ctx = SimpleNamespace(now=0.0, kubectl=MagicMock(), cluster=MagicMock(), progress=print)
