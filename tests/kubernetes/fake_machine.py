@@ -89,7 +89,7 @@ class FakeMachine:
         process = FakeProcess(argv)
         if process.name in self.crashing:
             process.returncode = 1
-        log.write_text("panic: crashed\n")
+        log.write_text("panic: crashed\n" if process.name in self.crashing else "")
         self.processes.append(process)
         return process
 
