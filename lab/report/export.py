@@ -66,7 +66,8 @@ def _iter_attempts(result: Pool) -> Iterator[pd.DataFrame]:
         frame = pd.DataFrame(fields, dtype=object)
         if result.are_attempts_repetitions:
             frame["repetition"] = numbers[attempt.path]
-        yield frame.assign(cell=_escape(attempt.cell.name), stage=attempt.stage, attempt=_escape(attempt.path.name))
+        cell, folder = (str(_escape(name)) for name in (attempt.cell.name, attempt.path.name))
+        yield frame.assign(cell=cell, stage=attempt.stage, attempt=folder)
 
 
 def _has_several_tables(grid: ResultGrid[Reading]) -> bool:

@@ -118,7 +118,7 @@ class Flags:
             min=1,
             metavar="N",
             help="Nodes at a time. Default: as many as fit into the memory, with two node CPUs per core, "
-            "or one for steps and watch; "
+            "but one node CPU per core for steps and watch; "
             "the account's droplet limit, or 3 if the token may not read it; one on --host.",
             rich_help_panel=NODES,
         ),
