@@ -120,8 +120,11 @@ def _has_confirmed_failure(result: Pool) -> bool:
 
 def _was_starved_again(result: Pool) -> bool:
     """Return whether an unconfirmed result has outlasted a further run, whose node was starved too."""
-    runs = {attempt.run_id for attempt in result.members if attempt.starvation}
-    return result.is_unconfirmed and len(runs) > 1 and result.members[0].starvation is not None
+    newest = result.members[0]
+    unconfirmed = [attempt for tally in result.tallies.values() if tally.is_unconfirmed for attempt in tally.deciding]
+    if result.has_unconfirmed_failure:
+        unconfirmed += result.failed
+    return newest.starvation is not None and any(attempt.run_id != newest.run_id for attempt in unconfirmed)
 
 
 def _list_failed(result: Pool) -> list[Reading]:

@@ -68,14 +68,19 @@ def find_own_answer(analysis: Analysis) -> Answer:
 
 
 def _find_objection(analysis: Analysis) -> Answer | None:
-    """Return the answer if the claim that answers the question did not hold everywhere.
+    """Return the answer if the claim that answers the question did not hold everywhere, on any kind of node.
 
     That is the first claim with a headline and a verdict, unless it held and its headline does not appear. The
     headline of a later claim would read as the answer, and may suggest its opposite.
     """
     for claim in (claim for claim in analysis.claims if claim.headline):
         headline = analysis.write_headline(claim)
-        places = _locate_exceptions(claim, analysis, has_headline=bool(headline))
+        places = [
+            (verdict, place + _name_source(kind, analysis))
+            for kind in _list_current_kinds(analysis)
+            for verdict, place in _locate_exceptions(claim, kind, has_headline=bool(headline))
+        ]
+        places.sort(key=lambda entry: WORST_FIRST.index(entry[0]))
         if not places and headline:
             return None
         if not places:
@@ -90,7 +95,7 @@ def _find_objection(analysis: Analysis) -> Answer | None:
 
 
 def _locate_exceptions(claim: Claim, analysis: Analysis, *, has_headline: bool) -> list[tuple[Verdict, str]]:
-    """Return a claim's verdicts other than HELD, the worst first, each with a phrase such as ``on 1.34 and 1.35``.
+    """Return a claim's verdicts other than HELD, each with a phrase such as ``on 1.34 and 1.35``.
 
     A miss counts as held if the claim's headline appears and is true of it.
     """
@@ -101,7 +106,7 @@ def _locate_exceptions(claim: Claim, analysis: Analysis, *, has_headline: bool) 
         for result in results
         if result.cell in unsupported or not has_headline
     )
-    verdicts = [verdict for verdict in WORST_FIRST if verdict in by_verdict and verdict is not Verdict.HELD]
+    verdicts = [verdict for verdict in by_verdict if verdict is not Verdict.HELD]
     return [(verdict, _name_places(claim, by_verdict[verdict], analysis)) for verdict in verdicts]
 
 

@@ -114,3 +114,13 @@ def test_a_later_claim_that_was_falsified_does_not_change_the_answer(measure):
     analysis, _ = measure({NEW: [FALSIFIED]}, [CONTROL, MAIN])
 
     assert format_opening(analysis) == "The control dies."
+
+
+def test_a_falsification_on_another_kind_of_node_answers_too(measure):
+    analysis, _ = measure({NEW: [HELD]})
+    falsified, _ = measure({NEW: [FALSIFIED]})
+    other = replace(falsified.group, facts=frozendict({**falsified.group.facts, "provider": "ssh"}))
+
+    opening = format_opening(replace(analysis, others=[other]))
+
+    assert opening == 'Falsified on 1.37, on ssh nodes: the claim "The pod dies".'

@@ -91,9 +91,10 @@ def group_changes(changes: Iterable[Change]) -> list[ChangeEntry]:
     restatements: dict[Hashable, list[Change]] = {}
     by_member = group_pairs(((change.member, change.quantity.reference), change) for change in changes)
     for member_changes in by_member.values():
+        distinct = [change for change in member_changes if not _find_counted_class(change, member_changes)]
         for change in member_changes:
-            original = _find_original(change, member_changes)
-            leader = _find_leader(original or change, member_changes)
+            original = _find_counted_class(change, member_changes) or _find_original(change, distinct)
+            leader = _find_leader(original or change, distinct)
             if leader is change:
                 leaders.append(change)
             else:
@@ -108,6 +109,14 @@ def group_changes(changes: Iterable[Change]) -> list[ChangeEntry]:
 
 def _group(changes: Iterable[Change]) -> dict[Hashable, list[Change]]:
     return group_pairs((_identify(change), change) for change in changes)
+
+
+def _find_counted_class(change: Change, member_changes: Sequence[Change]) -> Change | None:
+    """For another class in the answer of one attempt, return the same change as all attempts have measured it."""
+    if change.effect is not Effect.CLASS or not change.quantity.answer:
+        return None
+    counted = [other for other in member_changes if other.effect is Effect.CLASS and other.quantity.has_counts]
+    return next((other for other in counted if not _find_original(other, counted)), None)
 
 
 def _find_original(change: Change, member_changes: Sequence[Change]) -> Change | None:

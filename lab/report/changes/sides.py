@@ -18,7 +18,6 @@ from lab.results.contrast import get_parameters
 from lab.results.pool import Pool, pool
 from lab.results.reading import Reading
 from lab.stages import by_name
-from lab.stages.common.contract import Stage
 from lab.stages.common.values.declarations import SAMPLED, SECONDS, Rule, Value
 
 
@@ -150,7 +149,7 @@ def build_side(name: str, analyses: Sequence[Analysis], cells: Sequence[Cell]) -
 
 def build_attempt_side(attempt: Reading) -> Side:
     """Return the declared values of a single attempt, for `lab try` and `make experiments`."""
-    cell = _collect_points(attempt.cell, [pool([attempt])], Stage.values)
+    cell = _collect_points(attempt.cell, [pool([attempt])], _list_declared)
     return Side(name=attempt.cell.label, cells=[cell], inputs={})
 
 
@@ -165,12 +164,17 @@ def _list_attempts(analyses: Sequence[Analysis], cells: Sequence[Cell]) -> list[
     return attempts
 
 
-def _list_pooled(stage: Stage, observation: object) -> Iterable[Value]:
-    return (stage.pooled_values or stage.values)(observation)
+def _list_declared(attempt: Reading) -> Iterable[Value]:
+    return by_name[attempt.stage].values(attempt.observation)
+
+
+def _list_pooled(attempt: Reading) -> Iterable[Value]:
+    pooled_values = by_name[attempt.stage].pooled_values
+    return pooled_values(attempt.observation, attempt.counts) if pooled_values else _list_declared(attempt)
 
 
 def _collect_points(
-    cell: Cell, attempts: Sequence[Pool], list_values: Callable[[Stage, object], Iterable[Value]]
+    cell: Cell, attempts: Sequence[Pool], list_values: Callable[[Reading], Iterable[Value]]
 ) -> CellResults:
     points: dict[Key, list[Point]] = {}
     measured_in: dict[Key, list[Reading]] = {}
@@ -180,7 +184,7 @@ def _collect_points(
     repetitions: dict[str, int] = {}
     observed = [attempt for result in attempts for attempt in result.compared if attempt.observation is not None]
     for attempt in observed:
-        for value in list_values(by_name[attempt.stage], attempt.observation):
+        for value in list_values(attempt):
             if value.value is None or not value.rule.is_compared:
                 continue
             key = (attempt.stage, value.pod, value.quantity)

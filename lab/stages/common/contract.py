@@ -160,9 +160,10 @@ class Stage[ObservationT = Any](StagePods):
     """Whether ``summary.md`` shows the chart, from a file beside it. The page and ``--plots`` always have it."""
     sampling: Sampling[ObservationT] | None = None
     """For a stage that can record values over time. ``summary.md`` always shows their chart."""
-    pooled_values: Callable[[ObservationT], Iterable[Value]] | None = None
+    pooled_values: Callable[[ObservationT, bool], Iterable[Value]] | None = None
     """For a stage that ``--reps`` repeats as whole attempts. Returns the values that `lab diff` compares across them.
 
+    The second argument is False if the attempt has a failure that is left out, such as a lost connection.
     Without this function, `lab diff` and `lab export` read one attempt, which has all repetitions.
     """
     format_upgrades: Callable[[ObservationT, Labels], str] = lambda observation, labels: ""

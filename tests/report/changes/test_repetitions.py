@@ -240,3 +240,24 @@ def test_shared_cores_must_explain_the_time_of_each_attempt(attempts, are_busy, 
         attempts.add(NEW, f"build_s={time_s}", files={"load.jsonl": busy if is_busy else idle})
 
     assert attempts.read_row("stop: values build_s")["change"] == change
+
+
+def test_a_lost_connection_is_no_change(attempts):
+    attempts.add_outputs(["done"] * 2, ["done"] * 2)
+    attempts.add(NEW, files={"valid-steps.txt": "1\n", "problem.txt": "the connection was lost\n"})
+
+    assert attempts.read_row("stop: finished")["b"] == ["true"] * 2
+    assert "nothing changed" in attempts.diff()
+
+
+def test_another_class_in_all_attempts_is_one_entry(attempts):
+    [original] = Store(CAPTURE / "results").attempts()
+    pods = original.raw()["1-pods.json"].replace("BestEffort", "Burstable")
+    for _ in range(2):
+        attempts.add(OLD)
+        attempts.add(NEW, files={"1-pods.json": pods, "2-pods.json": pods})
+
+    output = attempts.diff()
+
+    assert "Burstable in 0 of 2, and in 2 of 2" in output
+    assert "BestEffort becomes Burstable" not in output
