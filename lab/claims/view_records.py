@@ -28,7 +28,8 @@ from lab.parsers.cgroup_files import KeyedText
 
 _PRINTED = ("values", "log", "previous_log")
 """The records of what a program has printed as ``NAME=value``."""
-_NUMERIC_START = re.compile(r"[+-]?\d")
+_NUMERIC_START = re.compile(r"[+-]?\.?\d|$")
+"""It also matches the empty value of a command that has failed."""
 
 
 class Unexplained(Missing):

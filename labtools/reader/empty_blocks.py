@@ -17,18 +17,23 @@ def may_add_block(path: str, chart: Chart) -> bool:
     """Return whether a file has an empty ``resources`` below a key of a chart, which Helm passes on as it is.
 
     Helm merges mappings, so the file changes nothing where the defaults have a ``resources`` mapping.
+    The exception is a file that deletes all keys of that mapping, as ``limits: null`` does.
     """
+    return any(not _keeps_default(chart, keys, block) for keys, block in list_blocks(path, chart))
+
+
+def list_blocks(path: str, chart: Chart) -> list[tuple[KeyPath, Object]]:
+    """Return each empty ``resources`` that a file has below a key of a chart, with its path."""
     values = parse_mapping(read_if_possible(path))
     keys = list_chart_keys(chart).intersection(values)
-    blocks = (block for key in keys for block in _find_blocks(values[key], (key,)))
-    return any(not _has_default_mapping(chart, block) for block in blocks)
+    return [found for key in keys for found in _find_blocks(values[key], (key,))]
 
 
-def _find_blocks(value: object, path: KeyPath) -> Iterator[KeyPath]:
-    """Yield the path of each empty ``resources``. One next to an ``image`` is that of a container."""
+def _find_blocks(value: object, path: KeyPath) -> Iterator[tuple[KeyPath, Object]]:
+    """Yield each empty ``resources`` with its path. One next to an ``image`` is that of a container."""
     if isinstance(value, dict):
         if is_empty_block(value.get("resources")) and "image" not in value:
-            yield (*path, "resources")
+            yield (*path, "resources"), value["resources"]
         for key, child in value.items():
             yield from _find_blocks(child, (*path, key))
     elif isinstance(value, list):
@@ -36,17 +41,19 @@ def _find_blocks(value: object, path: KeyPath) -> Iterator[KeyPath]:
             yield from _find_blocks(child, (*path, index))
 
 
-def _has_default_mapping(chart: Chart, path: KeyPath) -> bool:
-    """Return whether the defaults of a chart, or those of a subchart, have a mapping at a path."""
+def _keeps_default(chart: Chart, path: KeyPath, block: Object) -> bool:
+    """Return whether the defaults of a chart, or of a subchart, have a mapping at a path that a block leaves."""
+    deleted = {key for key, value in block.items() if value is None}
     for part, dependencies in chart.walk():
         names = tuple(dependency.name for dependency in dependencies)
-        if path[: len(names)] == names and _has_mapping(part.values, path[len(names) :]):
+        default = _follow(part.values, path[len(names) :]) if path[: len(names)] == names else None
+        if isinstance(default, dict) and not (default and default.keys() <= deleted):
             return True
     return False
 
 
-def _has_mapping(values: Object, path: KeyPath) -> bool:
+def _follow(values: Object, path: KeyPath) -> object:
     value: object = values
     for key in path:
         value = value.get(key) if isinstance(value, dict) else None
-    return isinstance(value, dict)
+    return value

@@ -9,7 +9,7 @@ from dataclasses import replace
 
 from lab.core.texts import read_if_possible
 from labtools.reader.charts import ChartInput, FoundCharts, Variant, make_variant
-from labtools.reader.empty_blocks import may_add_block
+from labtools.reader.empty_blocks import list_blocks, may_add_block
 from labtools.reader.fits import rate_fits
 from labtools.reader.listing import Listing
 from labtools.reader.values import is_encrypted, select_charts
@@ -23,7 +23,12 @@ def list_trials(files: Sequence[str], found: FoundCharts, listing: Listing) -> I
     for file in files if charts else ():
         if os.path.realpath(file) in placed or is_encrypted(read_if_possible(file)):
             continue
-        candidates = {folder: charts[folder] for folder in select_charts(file, charts)}
+        chosen = select_charts(file, charts)
+        if not any(list_blocks(file, charts[folder]) for folder in chosen):
+            # A word of the path, as in billing-api/, may only happen to be the name of a chart.
+            knowing = {folder: chart for folder, chart in charts.items() if list_blocks(file, chart)}
+            chosen = select_charts(file, knowing) if knowing else []
+        candidates = {folder: charts[folder] for folder in chosen}
         suspects = [folder for folder, chart in candidates.items() if may_add_block(file, chart)]
         fits = rate_fits(file, candidates) if suspects else {}
         for folder in suspects:

@@ -165,7 +165,7 @@ def evaluate_printed(expression, **printed):
     return evaluate(expression, view)
 
 
-@pytest.mark.parametrize("text", ["1200ms", "95%", "2m5s", "850µs", "6.12.0", "-3dB", "+5 s", "2026-01-09"])
+@pytest.mark.parametrize("text", ["1200ms", "95%", "2m5s", "850µs", "6.12.0", "-3dB", "+5 s", ".5s", ""])
 @pytest.mark.parametrize(
     "expression",
     [
@@ -190,11 +190,13 @@ def test_a_printed_value_with_an_unknown_unit_has_no_order(expression, text):
         "OUT.size > '200Mi' and OUT.size < 'max' and mib(OUT.size) == 1024 and OUT.signed < 6",
         "OUT.latency == '1200ms' and OUT.latency != '200ms' and 'ms' in OUT.latency",
         "OUT.version > 'v1.9.0' and OUT.name < 'zone'",
+        "OUT.day < '2026-10-01' and OUT.empty == ''",
         "OUT.time < '2026-01-09T10:00:00.000000002Z' and OUT.time > '2026-01-09T11:30:00+02:00'",
     ],
 )
 def test_other_comparisons_of_printed_values_keep_their_meaning(expression):
     printed = {"size": "1Gi", "signed": "+5", "latency": "1200ms", "version": "v1.37.1", "name": "web"}
+    printed |= {"day": "2026-03-01", "empty": ""}
     assert evaluate_printed(expression, time="2026-01-09T10:00:00.000000001Z", **printed) is True
 
 

@@ -74,6 +74,18 @@ def test_other_values_need_not_render(files):
     assert run("scan . --render")[0] == 0
 
 
+def test_a_file_that_deletes_all_defaults_of_a_block_is_tried():
+    defaults = {"charts/shop/values.yaml": "pod: {resources: {limits: {cpu: 1}}}"}
+    write(open_chart() | defaults | {PROD: "pod: {resources: {limits: null}}"})
+    assert run("scan . --render")[0] == 1
+
+
+def test_a_chart_that_the_path_names_does_not_hide_a_block_that_it_does_not_know():
+    other = chart("charts/api", web=CLEAN) | {"charts/api/values.yaml": "sidecars: []"}
+    write(open_chart() | other | {"services/billing-api/values.yaml": f"{BLOCK}\nsidecars: []"})
+    assert run("scan . --render")[0] == 1
+
+
 def test_a_block_in_a_list_is_tried():
     write(strict_chart() | {PROD: "sidecars: [{image: a, pod: {resources: {}}}]"})
     assert run("scan . --render")[0] == 3
