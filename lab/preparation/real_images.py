@@ -8,7 +8,7 @@ from lab.preparation.masks.masked_output import list_objects
 from lab.preparation.masks.secrets import validate_values
 
 UNREPRESENTATIVE = (
-    "Without KVM, timings and throttling are unrepresentative, and probes may time out: system calls and clock "
+    "Without KVM, timings and CPU throttling are unrepresentative, and probes may time out: system calls and clock "
     "readings cost over 100 times more, and the threads of a process share one CPU."
 )
 
