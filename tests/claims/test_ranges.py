@@ -67,13 +67,15 @@ def test_a_narrowed_or_widened_claim_keeps_its_verdict_without_git(tmp_path, ear
 
 
 @pytest.mark.parametrize(
-    ("earlier", "is_counted"), [("minor >= 30", True), ("minor == 37", True), ("minor == 36", False)]
+    ("earlier", "verdict"),
+    [("minor >= 30", Verdict.HELD), ("minor == 37", Verdict.HELD), ("minor == 36", Verdict.UNKNOWN)],
 )
-def test_an_imported_attempt_counts_if_the_claim_covered_its_version(tmp_path, earlier, is_counted):
+def test_an_imported_attempt_passes_if_the_claim_covered_its_version(tmp_path, earlier, verdict):
     when = "35 <= minor <= 37"
     file = history.ClaimFile(path=tmp_path / "CLAIM.md", text="", claims=parse_claims(write_claim(when)), state="clean")
     (offer,) = plan_import([measure(tmp_path, earlier)], [], file)
-    assert offer.attempt.is_counted is is_counted
+    assert offer.attempt.is_counted
+    assert judge(offer.attempt, tmp_path, write_claim(when)) is verdict
 
 
 @pytest.mark.parametrize(

@@ -228,7 +228,7 @@ def test_a_headline_names_no_version_that_falsified_it(experiment, node, monkeyp
             use_engine(patch, "kvm")
         assert main([*RUN, "v1.37.2"]) == 1
     assert main([*RUN, "v1.37.1"]) == 0
-    assert read_summary().startswith("# The pod is Burstable on v1.37.1\n")
+    assert read_summary().startswith("# The pod is Burstable on v1.37.1. The claim was falsified on v1.37.2")
 
 
 def test_an_import_can_be_repeated_after_committing_the_claims(experiment, node, tmp_path):

@@ -121,9 +121,9 @@ def test_add_says_what_became_of_every_attempt(clone, capfd):
 
     output = lab(capfd, "summary", "--add", "other")
 
-    assert "--add: 1 attempt added, 1 already here, 1 not counted." in output
-    assert "1 attempt not counted: the claims class-empty-block, class-controls" in output
-    assert "0 attempts added, 2 already here, 1 not counted." in lab(capfd, "summary", "--add", "other")
+    assert "--add: 2 attempts added, 1 already here, 0 not counted." in output
+    assert "the claim was written in this form after the measurement" in output
+    assert "0 attempts added, 3 already here, 0 not counted." in lab(capfd, "summary", "--add", "other")
 
 
 @pytest.mark.exhaustive

@@ -162,8 +162,8 @@ def find_serials(text):
     return {int(serial) for serial in SERIAL.findall(text)}
 
 
-def read_serials(reading):
-    return find_serials(reading.raw()["pods.json"]) if reading else set()
+def read_serials(result):
+    return find_serials(result.shown.raw()["pods.json"]) if result else set()
 
 
 def read_request(folder):

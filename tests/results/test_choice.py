@@ -120,11 +120,11 @@ def test_an_import_counts_every_attempt_once_and_keeps_its_owner(lab, tmp_path, 
     totals, *warnings = capsys.readouterr().err.splitlines()
     stored = store_offers(offers, lab.store)
 
-    assert totals.startswith("--add: 1 attempt added")
-    assert totals.endswith("2 already here, 3 not counted.")
-    assert sorted(line.split()[1] for line in warnings) == ["1", "2"]
+    assert totals.startswith("--add: 2 attempts added")
+    assert totals.endswith("2 already here, 2 not counted.")
+    assert [line.split()[1] for line in warnings] == ["2"]
     assert [(attempt.is_counted, attempt.is_reference) for attempt in stored] == [
-        (False, False),
+        (True, False),
         (True, True),
         (False, False),
     ]

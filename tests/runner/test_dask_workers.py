@@ -56,7 +56,7 @@ def test_an_imported_attempt_gets_the_next_number_and_is_validated_against_curre
     for name, other in {"edited": edited, "dirty": replace(file, state="dirty")}.items():
         import_results(tmp_path / "there", Store(tmp_path / name), other)
         (imported,) = Store(tmp_path / name).attempts()
-        assert (imported.is_counted, imported.claim_digests) == (False, remote.claim_digests)
+        assert (imported.is_counted, imported.claim_digests) == (name == "edited", remote.claim_digests)
 
 
 def test_archives_are_unpacked_on_a_python_without_extraction_filters(tmp_path, monkeypatch):

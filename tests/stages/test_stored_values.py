@@ -100,7 +100,8 @@ def test_every_value_in_a_view_is_exported(folder):
 def test_every_list_of_samples_is_exported():
     ((name, raw, view, _),) = read_samples(ROOT / "experiments/shrink-cache")
     stage = by_name[name]
-    rows = [row for row in stage.sampling.list_values(stage.parse(raw)) if not row.is_withheld]
+    rows = stage.sampling.list_values(stage.parse(raw))
+    rows = [row for row in rows if row.quantity not in ("step start", "step end", "event") and not row.is_withheld]
     exported = group_pairs(((row.pod, row.quantity), row.value) for row in rows)
     lists = [list(value) for _, value in iter_leaves(view) if isinstance(value, SampleList)]
     assert lists

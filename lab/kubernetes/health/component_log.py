@@ -41,7 +41,8 @@ KILLED_ADVICE = "The OOM killer sends this signal: check the free memory and the
 
 def build_exit_error(component: str, log: str, exit_status: int | None = None) -> ComponentExit:
     """Return the error for a component that has exited, which is a ComponentCrash if its log shows a crash."""
-    if dump := find_crash(log):
+    # Whatever it has logged, a process that got SIGKILL has not ended by itself.
+    if exit_status != -signal.SIGKILL and (dump := find_crash(log)):
         return ComponentCrash(f"{component} exited: {dump}", component, dump)
     return ComponentExit(explain_exit(component, log, exit_status))
 

@@ -379,7 +379,9 @@ def _pair_effects(pairs: Sequence[Pair], labels: Sequence[str]) -> list[EffectPa
 def _is_variation(old: EffectValue, new: EffectValue) -> bool:
     """Return whether attempts of the same version could differ as much. One reading of samples cannot tell."""
     sides = (old.points, new.points)
-    if old.reads_samples and min(map(len, sides)) < 2:
+    # A whole list of samples is another text in each attempt.
+    has_varying_texts = any(len(set(points)) > 1 and not get_numbers(points) for points in sides)
+    if old.reads_samples and (min(map(len, sides)) < 2 or has_varying_texts):
         return True
     rule = SAMPLED if old.reads_samples or _has_varying_numbers(sides) else EXACT
     return max(map(len, sides)) > 1 and classify_change(*sides, rule) in ("same", "slight")

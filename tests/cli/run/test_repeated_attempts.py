@@ -414,7 +414,9 @@ def test_a_counterexample_with_other_steps_is_named_if_it_knew_what_falsifies_th
 def test_a_cpu_counter_is_left_out_after_a_starved_step_even_if_it_holds(session, monkeypatch):
     level = json.loads(RAW["1-cgroups.jsonl"].splitlines()[1])
     monkeypatch.setitem(RAW, "1-files.txt", f"/sys/fs/cgroup{level['path']}/cpu.stat:nr_throttled 0\n")
-    Path("manifests/cases.toml").write_text(f'{CASES}\n[stages.steps]\nfiles = ["cpu.stat"]\n')
+    Path("manifests/cases.toml").write_text(
+        f'{CASES}\n[stages.steps]\nfiles = ["cpu.stat"]\n[cases.server]\nbusy = 0\n'
+    )
     session.experiment.write(write_claim("calm", "steps.race.pods.server.pod.cpu_stat.nr_throttled == 0"))
 
     starved = session.run(replace(SUCCESS, starts_starved=True), code=EXIT_UNKNOWN)

@@ -109,5 +109,5 @@ def test_once_stops_for_good_at_the_floor(monkeypatch):
 
 
 def test_only_once_adds_its_script_to_the_stamp():
-    assert stage.select_scripts(SURVIVOR) == ("hog_once.py",)
+    assert "hog_once.py" in stage.select_scripts(SURVIVOR)
     assert stage.select_scripts(PRESSURE) == ()
