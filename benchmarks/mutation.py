@@ -42,7 +42,10 @@ AREAS = {
         ["tests/results", "tests/core/test_model.py"],
     ),
     "choice": (
-        {f"lab.results.{name}": ["*"] for name in ("choice", "grid", "reference", "importing", "pool", "blame")},
+        {
+            **{f"lab.results.{name}": ["*"] for name in ("choice", "grid", "reference", "importing", "pool", "blame")},
+            "lab.report.counterexamples": ["*"],
+        },
         [
             "tests/results/test_choice.py",
             "tests/results/test_grid.py",
@@ -113,6 +116,7 @@ AREAS = {
             **{f"lab.claims.stand_ins.{name}": ["*"] for name in ("doubts", "sources", "room", "webhooks")},
             **{f"lab.claims.stand_ins.{name}": ["*"] for name in ("workloads", "workload_fields", "kubelet_settings")},
             **{f"lab.claims.stand_ins.{name}": ["*"] for name in ("demands", "budgets", "volume_claims")},
+            **{f"lab.claims.stand_ins.{name}": ["*"] for name in ("replica_usage", "shared_volumes")},
             "lab.claims.walk": ["*"],
             "lab.experiment.substitution.edited": ["*"],
             "lab.experiment.substitution.records": ["*"],
