@@ -2,7 +2,7 @@
 
 import json
 import logging
-from dataclasses import replace
+from dataclasses import fields, replace
 from functools import cache
 from types import SimpleNamespace
 
@@ -48,8 +48,10 @@ def measure(version, *pods, edit=lambda statuses: None, failures=None):
     listing = json.loads(raw["pods.json"])
     edit({pod["metadata"]["name"]: pod["status"] for pod in listing["items"]})
     raw |= {"pods.json": json.dumps(listing), FAILURES_FILE: json.dumps(failures or {})}
-    fields = {name: getattr(attempt, name) for name in ("cell", "stage", "stamp", "is_reference", "place")}
-    reading: Reading = SimpleNamespace(**fields, raw=lambda: raw, observation=kernel.STAGE.parse(raw))
+    stored = {field.name: getattr(attempt, field.name) for field in fields(attempt)}
+    files = {f"raw/{name}": text.encode() for name, text in raw.items()}
+    stored |= {"files": tuple(files), "packed": files}
+    reading = Reading(**stored, observation=kernel.STAGE.parse(raw), view=None, problem="", judgements=())
     return Measured(reading=reading, workloads={name: WORKLOADS[name] for name in pods})
 
 
