@@ -133,12 +133,6 @@ def test_a_manifest_that_was_edited_since_is_not_quoted(tmp_path, capfd):
     assert "New default" not in output
 
 
-def test_nothing_worse_does_not_stand_under_a_possible_failure(capfd):
-    output = read_diff(capfd, "v1.34.4", "v1.34.12", "--experiment", ROOT / "experiments/more-memory")
-    assert "ready: true → false" in output
-    assert "nothing worse" not in output
-
-
 def test_two_folders_with_one_version_have_their_own_names(capfd, monkeypatch):
     monkeypatch.chdir(ROOT / "tests/released")
     output = read_diff(capfd, "0.11.0/results", "0.12.0/results", "--experiment", "0.12.0")

@@ -261,3 +261,19 @@ def test_another_class_in_all_attempts_is_one_entry(attempts):
 
     assert "Burstable in 0 of 2, and in 2 of 2" in output
     assert "BestEffort becomes Burstable" not in output
+
+
+def test_nothing_worse_does_not_stand_under_a_possible_failure(attempts):
+    [original] = Store(CAPTURE / "results").attempts()
+    listing = json.loads(original.raw()["1-pods.json"])
+    for pod in listing["items"]:
+        for condition in pod["status"]["conditions"]:
+            if condition["type"] == "Ready":
+                condition["status"] = "False"
+    attempts.add(OLD)
+    attempts.add(NEW, files={"2-pods.json": json.dumps(listing, indent=1)})
+
+    output = attempts.diff()
+
+    assert "ready: true → false" in output
+    assert "nothing worse" not in output
