@@ -36,7 +36,7 @@ def read_readme_commands():
     on_droplets = next(block for block in blocks if "DIGITALOCEAN_TOKEN" in block)
     together = next(block for block in blocks if "lab summary" in block)
     one_stage, summary = re.findall(r"^lab [^#\n]*[^#\s]", together, re.MULTILINE)
-    (full_run,) = re.findall(r"^\$ (lab run .*)", (ROOT / "README.md").read_text(), re.MULTILINE)
+    (full_run,) = re.findall(r"^\$ (lab run --versions .*)", (ROOT / "README.md").read_text(), re.MULTILINE)
     assert full_run in on_droplets
     return f"{on_droplets}{one_stage}\n{summary}\n"
 

@@ -91,7 +91,7 @@ QUESTIONS = [command for command in select(ALL_COMMANDS, "why", "scan") if not {
 def clone(tmp_path_factory):
     """Return a folder with the experiments that the manual names, and with committed claims."""
     folder = tmp_path_factory.mktemp("clone")
-    for name in ("examples", "experiments/upgrade"):
+    for name in ("examples", "experiments/upgrade", "experiments/memory-stall", "experiments/shrink-cache"):
         shutil.copytree(ROOT / name, folder / name, ignore=shutil.ignore_patterns("results"))
     assert main(["new", str(folder / "my-question")]) == EXIT_OK
     git = ["git", "-C", str(folder), "-c", "user.name=Reader", "-c", "user.email=reader@example.com"]
