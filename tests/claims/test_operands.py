@@ -200,6 +200,10 @@ def test_other_comparisons_of_printed_values_keep_their_meaning(expression):
     assert evaluate_printed(expression, time="2026-01-09T10:00:00.000000001Z", **printed) is True
 
 
+def test_the_author_is_not_told_to_rewrite_a_printed_quantity():
+    assert "print the number alone" in evaluate_printed("OUT.x < 1", x="5m")
+
+
 def test_a_printed_quantity_is_not_ordered_against_another_unit():
     assert "cannot order '90s'" in evaluate_printed("OUT.x > '90s'", x="2m")
 
