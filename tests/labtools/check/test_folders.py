@@ -98,7 +98,7 @@ CASES = {
     "an undecodable object": Case(
         {"a.yaml": write_policy(rest="      ports: [{port: 80, endPort: '${LAST}'}]"), "b.yaml": SETTINGS},
         1,
-        "1 object was never validated",
+        "1 object that was never validated",
     ),
     "a group without a dot": Case(
         {"a.yaml": VALID.replace(".k8s.io", ""), "b.yaml": SETTINGS}, 1, 'in version "networking/v1"'
@@ -403,7 +403,7 @@ CASES = {
     "values that no chart can decode, on one version": Case(
         SWITCHES | {"values-eu.yaml": "fixed: maybe"}, 0, "Not judged: 1 values file.", f". {ONE}"
     ),
-    "broken values beside two charts": Case(SWITCHES | {"values-eu.yaml": "fixed: ["}, 1, "Failed: 1 part of"),
+    "broken values beside two charts": Case(SWITCHES | {"values-eu.yaml": "fixed: ["}, 1, "Failed: 1 values file"),
     "a chart that is malformed with any values": Case(
         SWITCHES | {"a/values.yaml": "fixed: never", "values-eu.yaml": "fixed: maybe"}, 1, "never validated"
     ),
