@@ -116,10 +116,11 @@ def _name_places(claim: Claim, results: Sequence[Pool], analysis: Analysis) -> s
     for result in sorted(results, key=lambda result: analysis.ordered_cells.index(result.cell)):
         share = analysis.shares[claim.id, result.cell.name]
         pairs.append(((result.cell.changes, share, result.tallies[claim.id].is_unconfirmed), result.cell))
+    measured = [cell for group in analysis.groups_of_owner for cell in group.cells]
     places = []
     for (_, share, is_unconfirmed), cells in group_pairs(pairs).items():
         attempts = f"{share} attempts{' each' if cells[1:] else ''}" if share else ""
-        places.append(f"on {_name_versions(cells, analysis)}{attempts}{UNCONFIRMED if is_unconfirmed else ''}")
+        places.append(f"on {_name_versions(cells, measured)}{attempts}{UNCONFIRMED if is_unconfirmed else ''}")
     return ", and ".join(places)
 
 
@@ -184,7 +185,7 @@ def _describe_falsified(analysis: Analysis) -> str:
         return ""
     cells = [cell for cell in analysis.ordered_cells if any(result.cell == cell for result in falsified)]
     by_gates = group_pairs((cell.changes, cell) for cell in cells)
-    versions = join_with_and([_name_versions(members, analysis) for members in by_gates.values()])
+    versions = join_with_and([_name_versions(members, analysis.group.cells) for members in by_gates.values()])
     stages = {result.stage for result in falsified}
     topics = [finding.topic for finding in article.FINDINGS if finding.stage in stages]
     if all(map(article.has_fix, cells)):
@@ -195,10 +196,10 @@ def _describe_falsified(analysis: Analysis) -> str:
     return f"On Kubernetes {versions}, {len(topics)} findings of the article were not reproduced"
 
 
-def _name_versions(cells: Sequence[Cell], analysis: Analysis) -> str:
-    """Name cells with the same feature gates: ``1.34 to 1.36``, or ``1.37 with the fix off``."""
+def _name_versions(cells: Sequence[Cell], measured: Sequence[Cell]) -> str:
+    """Name some ``measured`` cells with the same feature gates: ``1.34 to 1.36``, or ``1.37 with the fix off``."""
     first = cells[0]
-    others = [cell for cell in analysis.group.cells if cell.changes == first.changes and cell not in cells]
+    others = [cell for cell in measured if cell.changes == first.changes and cell not in cells]
     versions = format_versions(cells, others)
     return f"{versions} with {describe_gates_in_sentence(first)}" if first.gates else versions
 

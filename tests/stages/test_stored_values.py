@@ -13,6 +13,7 @@ from lab.core.partial_text import PartialList, UnknownPart
 from lab.core.samples import SampleList
 from lab.experiment.loading import read_experiment
 from lab.experiment.schema import to_tuple
+from lab.parsers.cgroup_files import KeyedText
 from lab.results.store import Store
 from lab.stages import by_name
 from lab.stages.common.values.declarations import Each
@@ -92,7 +93,10 @@ def test_every_value_in_a_view_is_exported(folder):
             # A step may also be named "pods".
             owners = [name for parent, name in pairwise(path) if parent == "pods" and name in exported]
             candidates = exported[owners[-1]] if owners else everything
-            if not list_spellings(value) & candidates:
+            # A cgroup file with keys, such as memory.pressure, has a row for each key.
+            parts = [part for _, part in iter_leaves(value.by_key)] if isinstance(value, KeyedText) else []
+            has_all_parts = parts and all(list_spellings(part) & candidates for part in parts)
+            if not (has_all_parts or list_spellings(value) & candidates):
                 absent.append((path, value))
         assert absent == []
 
