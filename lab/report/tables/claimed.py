@@ -39,6 +39,7 @@ _FREE_TEXTS = frozenset({"message", "output", "error_output", "log_tail", "probl
 _NAMED_BY_USER = frozenset({"values", "log", "previous_log", "env"})
 _DECIMAL = re.compile(r"[-+]?(\d+\.?\d*|\.\d+)")
 """Claims also take a printed ``+5`` or ``.5`` for a number."""
+_WITH_UNIT = re.compile(rf"{_DECIMAL.pattern} ?[^\d\s]{{1,5}}")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -95,7 +96,7 @@ def _iter_rows(keys: Keys, claims: Sequence[Claim], results: Sequence[Pool]) -> 
         return tuple(attempt.path for result in results for attempt in select_attempts(claim, result))
 
     values = [look_up(attempt.view, keys) for result in results for attempt in result.members]
-    is_withheld = any(isinstance(value, str) and _describe(keys, value) == NOT_QUOTED for value in values)
+    is_withheld = any(isinstance(value, str) and _is_withheld(keys, value, claims) for value in values)
     # The order and the number of events differ between runs.
     is_searched = is_withheld or _is_free_text(keys) or keys[-1] == "events"
     groups = group_pairs((identify_attempts(claim), claim) for claim in claims).values()
@@ -104,6 +105,10 @@ def _iter_rows(keys: Keys, claims: Sequence[Claim], results: Sequence[Pool]) -> 
         searches = dict.fromkeys(search for claim in group for search in list_searches(claim, keys) if is_searched)
         for search in searches or [None]:
             yield _Row(keys=keys, search=search, claims=group, remark=remark)
+
+
+def _is_withheld(keys: Keys, text: str, claims: Sequence[Claim]) -> bool:
+    return not _list_numbers(keys, text) and _describe(keys, text, claims) == NOT_QUOTED
 
 
 def _is_free_text(keys: Keys) -> bool:
@@ -170,9 +175,8 @@ def _summarize(row: _Row, attempts: Sequence[Reading], values: Sequence[Any]) ->
         ends = [choose(measured, key=lambda pair: pair[0]) for choose in (min, max)]
         low, high = (_format_figure(row, number, attempt) for number, attempt in ends)
         span = low if low == high else f"{low.removesuffix(' MiB') if high.endswith(' MiB') else low} to {high}"
-    counts = Counter(
-        span if listed else _describe(row.keys, value) for value, listed in zip(values, numbers, strict=True)
-    )
+    pairs = zip(values, numbers, strict=True)
+    counts = Counter(span if listed else _describe(row.keys, value, row.claims) for value, listed in pairs)
     if len(counts) == 1:
         return next(iter(counts))
     return " or ".join(f"{text} ({number} of {len(values)})" for text, number in counts.most_common())
@@ -218,8 +222,11 @@ def _combines_values(node: ast.AST) -> bool:
     return isinstance(node, ast.BinOp) and any(isinstance(part, ast.Name) for part in ast.walk(node))
 
 
-def _describe(keys: Keys, value: Any) -> str:
-    """Return a short text or a list of names. Nothing else is quoted."""
+def _describe(keys: Keys, value: Any, claims: Sequence[Claim]) -> str:
+    """Return a short text or a list of names. Nothing else is quoted.
+
+    A printed text or a variable can be a token. It is quoted only if it is a number with a unit, or a claim has it.
+    """
     if value is None or isinstance(value, SampleList | float):
         return UNKNOWN
     if _is_free_text(keys) and isinstance(value, str):
@@ -228,6 +235,10 @@ def _describe(keys: Keys, value: Any) -> str:
         return UNKNOWN
     if isinstance(value, bool):
         return str(value).lower()
+    if isinstance(value, str) and value and _is_named_by_user(keys) and not _WITH_UNIT.fullmatch(value):
+        sought = {search.text for claim in claims for search in list_searches(claim, keys)}
+        if value not in sought:
+            return NOT_QUOTED
     if isinstance(value, str):
         return (value or NONE) if len(value) <= MAX_TEXT_CHARS and "\n" not in value else NOT_QUOTED
     if isinstance(value, dict) and keys[-1] not in ("pods", "containers"):

@@ -149,6 +149,16 @@ def test_a_whole_record_and_a_long_or_masked_text_are_not_quoted():
     assert read(f"{WEB}.reason != {WEB}.ended", step) == {"reason": "not quoted", "ended": "unknown"}
 
 
+@pytest.mark.parametrize("name", ["values", "log", "previous_log", "env"])
+def test_a_printed_text_or_a_variable_is_quoted_only_if_the_claim_has_it(name):
+    value = f"{WEB}.{name}.token"
+    secret, expired = (with_web(**{name: {"token": text}}) for text in ("hunter2", "expired"))
+
+    assert read(f"len({value}) > 5", secret) == {f"{name} token": "not quoted"}
+    assert read(f"{value} != 'expired'", secret, expired) == {f'{name} token is "expired"': "in 1 of 2"}
+    assert read(f"{value} == 'expired'", expired) == {f"{name} token": "expired"}
+
+
 def test_a_long_text_is_searched():
     step = with_web(write="failed: " + "x" * 40)
     assert read(f"'failed' in {WEB}.write", step) == {'write contains "failed"': "in 1 of 1"}
