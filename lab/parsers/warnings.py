@@ -51,5 +51,6 @@ def _read_pod(pod: JSON) -> Iterator[tuple[str, str]]:
         yield name, status.message
     for container in status.containers.values():
         for state in (container.state.waiting, *container.terminations):
-            if state and state.message:
+            # A container that has succeeded wrote its message itself, as the lab's init containers do.
+            if state and state.message and state.written_exit_code != 0:
                 yield name, state.message

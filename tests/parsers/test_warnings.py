@@ -23,6 +23,16 @@ def test_healthy_pods_have_none():
     assert list_pod_warnings(load("v1.37.1", "class")) == []
 
 
+def test_the_termination_message_of_a_container_that_succeeded_is_no_warning():
+    def end(name, code, message):
+        return {"name": name, "restartCount": 0, "state": {"terminated": {"exitCode": code, "message": message}}}
+
+    status = {"initContainerStatuses": [end("init", 0, "cpu.weight 1")], "containerStatuses": [end("app", 1, "full")]}
+    pod = {"metadata": {"name": "web"}, "spec": {"containers": []}, "status": status}
+
+    assert list_pod_warnings({"pods.json": json.dumps({"items": [pod]})}) == ["web: full"]
+
+
 @given(ANY_JSON)
 def test_any_json_is_read_without_an_error(value):
     assert all(": " in text for text in list_pod_warnings({"pods.json": json.dumps(value)}))
