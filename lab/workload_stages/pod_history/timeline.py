@@ -332,13 +332,16 @@ class Timeline:
         self, pods: Sequence[ListedPod], lines: Sequence[LogLine], earlier: Sequence[Event]
     ) -> Iterator[Candidate]:
         """The kernel limits the rate of its reports, so an OOM kill that it has not logged is taken from the status."""
-        kills = {(event.uid, event.container_id) for event in earlier if event.kind is Kind.OOM_KILL}
+        kills = {(event.uid, event.container_id): event.time_s for event in earlier if event.kind is Kind.OOM_KILL}
         known = {key for kind, _, _, key in self._seen if kind is Kind.TERMINATED}
         for container_id, end in _merge_exits(pods, lines).items():
             if container_id not in self._containers:
                 continue
             uid, name = self._containers[container_id]
             pod = self._names[uid]
+            if (kill_s := kills.get((uid, container_id))) and end.time_s and end.time_s < kill_s:
+                # The status rounds the time down, but the end cannot precede its cause.
+                end.time_s = kill_s
             event = partial(Event, time_s=end.time_s, pod=pod, uid=uid, container=name, container_id=container_id)
             # A termination is reported again if its exit code becomes known later.
             is_known_with_code = (container_id, True) in known

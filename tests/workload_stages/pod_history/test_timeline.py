@@ -424,6 +424,18 @@ def test_an_oom_kill_is_reported_even_without_its_pod_or_time(old, new, expected
     assert (summarize([event]), event.source) == ([f"{expected} OOM_KILL"], "2-kernel.log:115")
 
 
+def test_a_termination_that_is_rounded_down_does_not_precede_its_oom_kill():
+    raw = load("oom")
+    finished = {f"{STATUS}.lastState.terminated.finishedAt": "2026-12-21T04:34:56Z"}
+    edit_pod(raw, "1-pods.json", "by-default", finished)
+
+    events = replay(raw, 1)[1]
+
+    [end] = select(events, Kind.TERMINATED)
+    kills = [kill.time_s for kill in select(events, Kind.OOM_KILL) if kill.container_id == end.container_id]
+    assert kills == [end.time_s]
+
+
 def test_a_victim_outside_a_container_is_not_attributed_to_one():
     raw = load("oom")
     edit_pod(raw, "1-pods.json", "by-default", {f"{STATUS}.restartCount": 5})
