@@ -10,14 +10,14 @@ from labtools.reader.values import list_chart_keys
 
 
 def is_empty_block(value: object) -> bool:
-    return isinstance(value, dict) and not any(value.values())
+    return isinstance(value, dict) and not _has_value(value)
 
 
 def may_add_block(path: str, chart: Chart) -> bool:
     """Return whether a file has an empty ``resources`` below a key of a chart, which Helm passes on as it is.
 
     Helm merges mappings, so the file changes nothing where the defaults have a ``resources`` mapping.
-    The exception is a file that deletes all keys of that mapping, as ``limits: null`` does.
+    The exception is a file that deletes all values of that mapping, as ``limits: {cpu: null}`` may.
     """
     return any(not _keeps_default(chart, keys, block) for keys, block in list_blocks(path, chart))
 
@@ -43,13 +43,23 @@ def _find_blocks(value: object, path: KeyPath) -> Iterator[tuple[KeyPath, Object
 
 def _keeps_default(chart: Chart, path: KeyPath, block: Object) -> bool:
     """Return whether the defaults of a chart, or of a subchart, have a mapping at a path that a block leaves."""
-    deleted = {key for key, value in block.items() if value is None}
     for part, dependencies in chart.walk():
         names = tuple(dependency.name for dependency in dependencies)
         default = _follow(part.values, path[len(names) :]) if path[: len(names)] == names else None
-        if isinstance(default, dict) and not (default and default.keys() <= deleted):
+        if isinstance(default, dict) and not (default and _deletes(block, default)):
             return True
     return False
+
+
+def _has_value(value: object) -> bool:
+    return any(map(_has_value, value.values())) if isinstance(value, dict) else value not in (None, "", [])
+
+
+def _deletes(override: object, default: object) -> bool:
+    """Return whether an override deletes a default with ``null``, as a whole or key by key."""
+    if isinstance(override, dict) and isinstance(default, dict):
+        return all(_deletes(override.get(key, {}), value) for key, value in default.items())
+    return override is None
 
 
 def _follow(values: Object, path: KeyPath) -> object:

@@ -74,10 +74,21 @@ def test_other_values_need_not_render(files):
     assert run("scan . --render")[0] == 0
 
 
-def test_a_file_that_deletes_all_defaults_of_a_block_is_tried():
-    defaults = {"charts/shop/values.yaml": "pod: {resources: {limits: {cpu: 1}}}"}
-    write(open_chart() | defaults | {PROD: "pod: {resources: {limits: null}}"})
-    assert run("scan . --render")[0] == 1
+@pytest.mark.parametrize("requests", ["null", "{cpu: null, memory: null}"])
+def test_a_file_that_deletes_all_defaults_of_a_block_is_tried_and_named(requests):
+    defaults = "pod: {resources: {requests: {cpu: 1, memory: 1Gi}, limits: {cpu: 1}}}"
+    environment = f"pod: {{resources: {{requests: {requests}, limits: null}}}}"
+    write(open_chart() | {"charts/shop/values.yaml": defaults, PROD: environment})
+
+    code, output = run("scan . --render")
+
+    assert (code, f"helm renders it with {PROD}" in " ".join(output.split())) == (1, True)
+
+
+def test_a_file_that_leaves_a_default_of_a_block_need_not_render():
+    defaults = {"charts/shop/values.yaml": "pod: {resources: {requests: {cpu: 1, memory: 1Gi}}}"}
+    write(strict_chart() | defaults | {PROD: "pod: {resources: {requests: {cpu: null}}}"})
+    assert run("scan . --render")[0] == 0
 
 
 def test_a_chart_that_the_path_names_does_not_hide_a_block_that_it_does_not_know():
