@@ -191,13 +191,18 @@ def test_a_printed_value_with_an_unknown_unit_has_no_order(expression, text):
         "OUT.latency == '1200ms' and OUT.latency != '200ms' and 'ms' in OUT.latency",
         "OUT.version > 'v1.9.0' and OUT.name < 'zone'",
         "OUT.day < '2026-10-01' and OUT.empty == ''",
+        "OUT.time > '2026-01-09' and OUT.time < OUT.day and OUT.clock < '10:00:00'",
         "OUT.time < '2026-01-09T10:00:00.000000002Z' and OUT.time > '2026-01-09T11:30:00+02:00'",
     ],
 )
 def test_other_comparisons_of_printed_values_keep_their_meaning(expression):
     printed = {"size": "1Gi", "signed": "+5", "latency": "1200ms", "version": "v1.37.1", "name": "web"}
-    printed |= {"day": "2026-03-01", "empty": ""}
+    printed |= {"day": "2026-03-01", "clock": "09:05:00", "empty": ""}
     assert evaluate_printed(expression, time="2026-01-09T10:00:00.000000001Z", **printed) is True
+
+
+def test_a_day_that_does_not_exist_has_no_order():
+    assert "cannot order '2026-13-45'" in evaluate_printed("OUT.x < '2027-01-01'", x="2026-13-45")
 
 
 def test_the_author_is_not_told_to_rewrite_a_printed_quantity():
