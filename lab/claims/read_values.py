@@ -3,6 +3,7 @@
 import ast
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from enum import Enum
 from itertools import pairwise
 from typing import Any
 
@@ -18,12 +19,20 @@ ABSENT = "absent"
 """The value of a field that the API server has omitted."""
 
 
+class Relation(Enum):
+    """How a value relates to a sought text. Each member has the expression that tests it."""
+
+    IS = "value == sought"
+    CONTAINS = "sought in value"
+    IS_PART_OF = "value in sought"
+
+
 @dataclass(frozen=True, slots=True)
 class Search:
     """A text that a claim looks for in a value, or with which it compares the whole value."""
 
     text: str
-    is_whole: bool
+    relation: Relation
 
 
 def list_read_keys(claim: Claim, cell: Cell, view: Mapping[str, Any]) -> list[Keys]:
@@ -94,10 +103,13 @@ def list_searches(claim: Claim, keys: Keys) -> list[Search]:
     nodes = [node for condition in conditions for node in ast.walk(condition)]
     searches = []
     for left, operator, right in _iter_comparisons(nodes):
+        is_equality = isinstance(operator, ast.Eq | ast.NotEq)
         if _may_lead_to(right, keys):
-            searches += [Search(text, isinstance(operator, ast.Eq | ast.NotEq)) for text in _list_texts(left, nodes)]
+            relation = Relation.IS if is_equality else Relation.CONTAINS
+            searches += [Search(text, relation) for text in _list_texts(left, nodes)]
         elif _may_lead_to(left, keys):
-            searches += [Search(text, is_whole=True) for text in _list_texts(right, nodes)]
+            relation = Relation.IS if is_equality or isinstance(right, ast.List | ast.Tuple) else Relation.IS_PART_OF
+            searches += [Search(text, relation) for text in _list_texts(right, nodes)]
     return list(dict.fromkeys(searches))
 
 

@@ -142,7 +142,7 @@ def _name_value(row: _Row) -> str:
         container, keys = f"{keys[1]}: ", keys[2:]
     name = container + ("".join(map(_format_key, keys)).lstrip() or "the whole record")
     if row.search:
-        name += f' {"is" if row.search.is_whole else "contains"} "{row.search.text}"'
+        name += f' {row.search.relation.name.lower().replace("_", " ")} "{row.search.text}"'
     return protect(name) + row.remark
 
 
@@ -155,10 +155,8 @@ def _format_key(key: object) -> str:
 
 def _count_found(keys: Keys, search: Search, attempts: Sequence[Reading]) -> str:
     """The evaluator decides, because it knows what a masked or cut text can hide."""
-    value = "value"
-    expression = f"{value} == sought" if search.is_whole else f"sought in {value}"
-    views = [{value: look_up(attempt.view, keys), "sought": search.text} for attempt in attempts]
-    answers = [evaluate_expression(expression, attempts[0].cell, view).value for view in views]
+    views = [{"value": look_up(attempt.view, keys), "sought": search.text} for attempt in attempts]
+    answers = [evaluate_expression(search.relation.value, attempts[0].cell, view).value for view in views]
     unknown = answers.count(None)
     if unknown == len(answers):
         return UNKNOWN

@@ -159,6 +159,15 @@ def test_a_printed_text_or_a_variable_is_quoted_only_if_the_claim_has_it(name):
     assert read(f"{value} == 'expired'", expired) == {f"{name} token": "expired"}
 
 
+def test_a_value_that_is_sought_in_a_text_is_not_compared_with_all_of_it():
+    steps = [print_values(f"state={state}") for state in ("ready", "failed")]
+
+    assert read("steps.run.values.state in 'ready running'", *steps) == {
+        'values state is part of "ready running"': "in 1 of 2"
+    }
+    assert read("steps.run.values.state in ['ready']", *steps) == {'values state is "ready"': "in 1 of 2"}
+
+
 def test_a_long_text_is_searched():
     step = with_web(write="failed: " + "x" * 40)
     assert read(f"'failed' in {WEB}.write", step) == {'write contains "failed"': "in 1 of 1"}
