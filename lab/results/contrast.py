@@ -12,6 +12,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, fields, replace
 
 from lab.core import node_scripts
+from lab.core.formatting import group_pairs, join_with_and
 from lab.experiment.model import Experiment
 from lab.results.identity import node_setup
 from lab.results.identity.compare import compare
@@ -114,11 +115,15 @@ def list_doubts(attempt: Pool) -> Contrast:
     if attempt.shown.observation is not None:
         causes.append(by_name[attempt.stage].describe_disturbance(attempt.shown.observation))
     label = attempt.cell.label
-    warned = [judgement for judgement in attempt.judgements if judgement.warning]
+    warned = group_pairs((judgement.warning, judgement.claim) for judgement in attempt.judgements if judgement.warning)
     return Contrast(
         disturbances=tuple(f"{attempt.stage} on {label}: {cause}" for cause in causes if cause),
-        warnings=tuple(f"claim {judgement.claim} on {label}: {judgement.warning}" for judgement in warned),
+        warnings=tuple(f"{_name_claims(claims)} on {label}: {warning}" for warning, claims in warned.items()),
     )
+
+
+def _name_claims(claims: Sequence[str]) -> str:
+    return f"{'claims' if claims[1:] else 'claim'} {join_with_and(claims)}"
 
 
 def get_software(attempt: Attempt) -> dict[str, str]:
