@@ -1,3 +1,3 @@
 """node lab: measures what a real kubelet does to real pods."""
 
-__version__ = "0.23.0"
+__version__ = "0.23.1"
