@@ -78,7 +78,7 @@ def test_other_line_ends_are_no_edit(folder):
 
 def test_a_merge_conflict_is_no_edit(folder):
     summary = folder / "results/summary.md"
-    base, theirs = (RELEASED / f"summaries/{release}.md" for release in ("0.4.0", "0.22.0"))
+    base, theirs = (RELEASED / f"summaries/{release}.md" for release in ("0.4.0", "0.23.0"))
     subprocess.run(["git", "merge-file", summary, base, theirs], check=False)
     assert "\n=======\n" in summary.read_text()
     assert main(["summary", str(folder)]) == EXIT_OK
