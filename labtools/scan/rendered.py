@@ -27,6 +27,8 @@ class RenderedFindings:
         self._finder = finder
         self._report = report
         self._named = named
+        self._guesses: list[ScanDiagnosis] = []
+        """The findings with values that the lab has made up."""
 
     def complete(self, plain: Sequence[ScanDiagnosis], scans: Sequence[ValuesScan]) -> None:
         """Locate the findings, and add the possible ones. ``plain`` is what a scan without rendering finds."""
@@ -36,26 +38,21 @@ class RenderedFindings:
         charts = rendered | {named.name: named.output for named in self._named.values() if not named.has_values}
         with_defaults = {folder for folder, output in charts.items() if not output.call.values}
         self._report.default_charts = len(with_defaults - {scan.folder for scan in scans})
-        known = list(self._report.diagnoses)
         reached = self._try_other_values()
-        guesses = [entry for entry in self._report.diagnoses if entry not in known]
-        self._add_findings([finding for scan in scans for finding in scan.findings], guesses)
+        self._add_findings([finding for scan in scans for finding in scan.findings])
         # Only a values file shows the pods of a chart whose defaults are incomplete.
         completed = {scan.folder: scan for scan in scans if scan.folder not in rendered}
         self._report.specs += sum(scan.specs - len(scan.findings) for scan in completed.values())
         self._add_unused_values({scan.file for scan in scans})
         self._report.account.discard(lambda entry: entry.gap is Gap.DISABLED and (entry.file, entry.title) in reached)
 
-    def _add_findings(self, findings: Sequence[ScanDiagnosis], guesses: Sequence[ScanDiagnosis]) -> None:
-        """Add the findings of values files, in place of weaker diagnoses of the same pod or the same line.
-
-        ``guesses`` are the findings with values that the lab has made up. A user's file says more than those.
-        """
+    def _add_findings(self, findings: Sequence[ScanDiagnosis]) -> None:
+        """Add the findings of values files, in place of guesses and weaker diagnoses of the same pod or line."""
         report = self._report
         for finding in findings:
             finding = adjust_to_cluster(finding, report.minor)
             same = [entry for entry in report.diagnoses if _is_about_same(entry, finding)]
-            if all(entry in guesses or _rate_certainty(entry) < _rate_certainty(finding) for entry in same):
+            if all(entry in self._guesses or _rate_certainty(entry) < _rate_certainty(finding) for entry in same):
                 report.diagnoses = [*(entry for entry in report.diagnoses if entry not in same), finding]
                 report.specs += not any(entry.template and not entry.note for entry in same)
 
@@ -139,7 +136,9 @@ class RenderedFindings:
             if isinstance(entry, Unjudged):
                 self._report.account.add(entry)
             elif entry.location not in decided:
-                kept.append(adjust_to_cluster(entry, self._report.minor))
+                guess = adjust_to_cluster(entry, self._report.minor)
+                kept.append(guess)
+                self._guesses.append(guess)
 
 
 def _is_about_same(entry: ScanDiagnosis, finding: ScanDiagnosis) -> bool:

@@ -142,7 +142,8 @@ def _name_value(row: _Row) -> str:
         container, keys = f"{keys[1]}: ", keys[2:]
     name = container + ("".join(map(_format_key, keys)).lstrip() or "the whole record")
     if row.search:
-        name += f' {row.search.relation.name.lower().replace("_", " ")} "{row.search.text}"'
+        relation = row.search.relation.name.lower().replace("_", " ")
+        name += f' {relation} "{row.search.text}"'
     return protect(name) + row.remark
 
 
