@@ -46,7 +46,7 @@ def _keeps_default(chart: Chart, path: KeyPath, block: Object) -> bool:
     for part, dependencies in chart.walk():
         names = tuple(dependency.name for dependency in dependencies)
         default = _follow(part.values, path[len(names) :]) if path[: len(names)] == names else None
-        if isinstance(default, dict) and not (default and _deletes(block, default)):
+        if isinstance(default, dict) and not (_has_value(default) and _deletes(block, default)):
             return True
     return False
 

@@ -52,6 +52,10 @@ def test_such_values_fail_the_scan_if_they_do_not_render_and_the_remedies_hide_n
 HARMLESS = {
     "at the top": {PROD: "resources: {}"},
     "over a mapping of the defaults": {PROD: "worker: {resources: {}}"},
+    "over defaults without values": {
+        "charts/shop/values.yaml": "worker: {resources: {limits: {}, requests: {}}}",
+        PROD: "worker: {resources: {}}",
+    },
     "below an unknown key": {PROD: "pod: {}\nredis: {resources: {}}"},
     "in a container": {PROD: "sidecars: [{name: a, image: a, resources: {}}]"},
     "next to an image": {PROD: "worker: {mail: {image: a, resources: {}}}"},
